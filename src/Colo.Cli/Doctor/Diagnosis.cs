@@ -56,6 +56,8 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. Run("data", () => DamageCheck.Of(installation)),
             .. Run("schedules", () => ScheduleCheck.Of(installation)),
             .. Run("backups", () => BackupsCheck.Of(installation)),
+            .. Run("standby", () => StandbyCheck.OfStandbys(installation)),
+            .. Run("superseded", () => StandbyCheck.OfVolumes(installation)),
         ];
 
         IEnumerable<Finding> OnNodes(string name, Func<NodeChecks, IEnumerable<Finding>> check) => Run(name, () => installation

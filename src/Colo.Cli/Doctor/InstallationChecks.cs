@@ -27,7 +27,7 @@ internal sealed class InstallationChecks(InstalledObjects installation, PodAnswe
         string[] needed =
         [
             "replicatedvolumes", ColoNode.Plural, "imagesources", "protectedvirtualmachines", ReplicatedVolumeSnapshot.Plural,
-            SnapshotSchedule.Plural,
+            SnapshotSchedule.Plural, Standby.Plural,
         ];
         string[] missing = [.. needed.Except(installation.Served.Value, StringComparer.Ordinal)];
         yield return missing.Length == 0 ? Finding.Ok(ReplicatedVolume.GroupVersion) : Finding.Problem(

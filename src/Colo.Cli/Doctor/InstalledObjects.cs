@@ -1,6 +1,7 @@
 using System.Text.Json.Nodes;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
+using Colo.Cli.Standbys;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
@@ -55,6 +56,8 @@ internal sealed class InstalledObjects
 
     public required Reading<DamageCheck.Volume[]> Volumes { get; init; }
 
+    public required Reading<Standby[]> Standbys { get; init; }
+
     public bool IsAbsent => Deployments.OrNull?.Any(d => d.Is(Workloads.Operator)) == false
         && DaemonSets.OrNull?.Any(d => d.Is(Workloads.Agent)) == false;
 
@@ -107,6 +110,7 @@ internal sealed class InstalledObjects
             Schedules = await All(ScheduleCheck.Type, new()),
             Snapshots = await All(SnapshotClient.Type, new()),
             Volumes = await All(DamageCheck.Type, new()),
+            Standbys = await All(StandbyClient.Type, new()),
         };
 
         string Space() => space ?? throw new NotCheckedException("The operator's namespace is unknown.", "Name it with -n.");

@@ -15,6 +15,7 @@ internal static class ListedFields
         observedPrimaryNode onFull outcome pause policy pool primaryNode pvc quiesce ranges recordContent recordId recoveryPoint reference
         remaining replaceAfter request requestedAt revert role secondaryNode secondaryState secondaryUri selector serviceType shutdownTime
         firmwareVolume generationId guestOS uuid
+        appliedTime backupTime exclude maxAge namespaces nextTime oldestTime provenTime snapshots workload
         antiAffinityGroup onPowerOff repairedBytes startTimeout
         shutdownTimeout size sizeLimit snapshot source sourceUid specChangeTime stage started state step storagePool target targetPrimary
         tcp time timeZone timeout trunk unix uri url used verb version vm volume
@@ -36,12 +37,15 @@ internal static class ListedFields
     /// <summary>Kubernetes limits the values of these maps to labels or amounts.</summary>
     private static readonly HashSet<string> Maps = Words("labels matchLabels nodeSelector selector capacity allocatable limits requests");
 
+    /// <summary>A Standby maps names to names.</summary>
+    private static readonly HashSet<string> NameMaps = Words("bridges networkAttachmentDefinitions secrets storageClasses storagePools");
+
     private static readonly HashSet<string> Annotations =
     [
         .. Words("""
             access-modes agent-instance agent-stopping agent-storage allow-drain allow-drain-until before-revert bound-through
             check-backup checkpoint claim consistency data-uid failover filesystem given-name group-ids grpc-address keep-backup mac-seed
-            importing
+            backup-repository demoted-in-round hand-over ignore-promotion importing promotion standby-definition standby-request unchecked
             ran-before-revert replaced-keeper replication-address replication-network restoring resync revert revert-plan reverting-to
             site-request snapshot-id storage-class switchover trust unconfirmed-volumes verify version vm-disk vm-request vmi volume-mode
             """).Select(name => "colo.dev/" + name),
@@ -59,7 +63,7 @@ internal static class ListedFields
 
         // A StorageClass names the fields of a volume by their paths.
         "parameters" => Own.Contains(field.Split('.')[^1]),
-        _ => Maps.Contains(parent) || Own.Contains(field) || Kubernetes.Contains(field),
+        _ => Maps.Contains(parent) || NameMaps.Contains(parent) || Own.Contains(field) || Kubernetes.Contains(field),
     };
 
     private static HashSet<string> Words(string text) => [.. text.Split([' ', '\n'])];

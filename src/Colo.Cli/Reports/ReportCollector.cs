@@ -72,6 +72,7 @@ internal sealed class ReportCollector(ClusterConnection cluster, InstalledObject
 
         yield return new(ReplicatedVolume.Group, ReplicatedVolumeSnapshot.Plural);
         yield return new(ReplicatedVolume.Group, SnapshotSchedule.Plural);
+        yield return new(ReplicatedVolume.Group, Standby.Plural);
         if (installation.Namespace is { } space)
         {
             ListOptions inside = new() { Namespace = space };

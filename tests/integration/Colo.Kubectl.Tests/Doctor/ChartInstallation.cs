@@ -26,7 +26,8 @@ internal sealed class ChartInstallation(RealCluster cluster) : IAsyncDisposable
     {
         ChartInstallation chart = new(await RealCluster.StartAsync(kube.Server, await kube.NewNamespaceAsync(), realAgents));
         await chart.Kubelet.StartAsync();
-        foreach (string plural in (string[])["imagesources", "protectedvirtualmachines", "replicatedvolumesnapshots", "snapshotschedules"])
+        string[] plurals = ["imagesources", "protectedvirtualmachines", "replicatedvolumesnapshots", "snapshotschedules", "standbys"];
+        foreach (string plural in plurals)
         {
             string crd = Path.Combine(Built.Repository, "crds", $"colo.dev_{plural}.yaml");
             await kube.Admin.OutputAsync("apply", "--server-side", "--validate=false", "-f", crd);
