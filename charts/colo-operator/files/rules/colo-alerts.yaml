@@ -344,11 +344,28 @@ groups:
           description: The VMs are stopped, and no lost node causes a failover.
           runbook: If the power will stay on, run `kubectl colo site start`.
           runbook_url: http://localhost:4173/runbooks/ColoSiteShutDown.html
+      # A promotion affects many volumes, so each reason has one alert.
+      - alert: ColoSiteSuperseded
+        expr: count by (reason) (group by (namespace, volume, reason) (colo_volume_superseded == 1))
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ if eq $labels.reason "Unchecked" }}This site cannot check whether another one has taken over
+            {{- else }}Another site has taken over from this one{{ end }}. Affected volumes: {{ $value }}
+          description: No VM boots and no pod starts on these volumes. Those that still run may also run at the other site.
+          runbook: Run `kubectl colo doctor`, which names a volume and the next step.
+          runbook_url: http://localhost:4173/runbooks/ColoSiteSuperseded.html
+      - record: colo:volume:superseded_reported
+        expr: |-
+          group by (namespace, volume) (
+            colo_volume_superseded == 1 and on (reason) ALERTS{alertname="ColoSiteSuperseded", alertstate="firing"})
       - alert: ColoVmDown
         expr: |-
           max by (namespace, vm) (colo_vm_ready) == 0
           unless on (namespace, vm) (colo_vm_volume and on (namespace, volume) (
             ALERTS{alertname="ColoFailoverFailed", alertstate="firing"}
+            or colo:volume:superseded_reported
             or (colo:replica:agent_down{role="primary"} and on (namespace, volume) colo:volume:unserved)
             or (colo_volume_suspended == 1 and on (node) ALERTS{alertname="ColoVolumeSuspended", alertstate="firing"})))
         for: 2m
@@ -392,7 +409,8 @@ groups:
         expr: |-
           count by (target) (group by (namespace, volume, target) (
             colo_backup_failing
-            unless (colo_backup_failing{reason="SourceUnavailable"} and on (namespace, volume) colo:volume:node_reported)))
+            unless (colo_backup_failing{reason="SourceUnavailable"} and on (namespace, volume) colo:volume:node_reported)
+            unless (colo_backup_failing{reason="PromotedElsewhere"} and on (namespace, volume) colo:volume:superseded_reported)))
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -444,3 +462,64 @@ groups:
           description: Damage to these backups would not be noticed.
           runbook: Read the log of the target's pod, and status.backup of the volume's ReplicatedVolumeSnapshots.
           runbook_url: http://localhost:4173/runbooks/ColoBackupCheckFailing.html
+
+      - alert: ColoStandbyBehind
+        expr: |-
+          count by (namespace, standby) (
+            time() - max by (namespace, standby, workload) (colo_standby_applied_timestamp_seconds)
+            > on (namespace, standby) group_left max by (namespace, standby) (colo_standby_max_age_seconds)
+            unless on (namespace, standby, workload) colo_standby_handed_over == 1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Standby {{ $labels.standby }} is behind. Affected VMs and claims: {{ $value }}
+          description: Their states are older than spec.maxAge, so a promotion would lose more than that.
+          runbook: >-
+            Run `kubectl colo standby status {{ $labels.standby }}`, and check that the other site uploads its backups.
+          runbook_url: http://localhost:4173/runbooks/ColoStandbyBehind.html
+      # An old state makes Ready False too, but does not explain a blocked workload.
+      - alert: ColoStandbyNotReady
+        expr: |-
+          group by (namespace, standby) (
+            colo_standby_blocked == 1
+            or (colo_standby_ready == 0 unless on (namespace, standby) ALERTS{alertname="ColoStandbyBehind", alertstate="firing"}))
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Standby {{ $labels.standby }} cannot be promoted completely
+          description: Its target fails, or a VM or claim is blocked or has no complete state yet.
+          runbook: >-
+            Run `kubectl colo standby status {{ $labels.standby }}`, which names the cause.
+          runbook_url: http://localhost:4173/runbooks/ColoStandbyNotReady.html
+      - alert: ColoStandbyDrillFailed
+        expr: count by (namespace, standby) (group by (namespace, standby, workload) (colo_standby_drill_failed == 1))
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The drill of standby {{ $labels.standby }} has failed. Affected VMs and claims: {{ $value }}
+          description: These VMs may not boot after a promotion, and these claims may not mount.
+          runbook: >-
+            Run `kubectl colo standby status {{ $labels.standby }}`, which says what the drill has seen.
+          runbook_url: http://localhost:4173/runbooks/ColoStandbyDrillFailed.html
+      # Eight days allow weekly drills, and `for` lets a new workload have its first daily one. The ranges bridge a change of the leader,
+      # which would restart that wait.
+      - alert: ColoStandbyUnproven
+        expr: |-
+          count by (namespace, standby) (
+            max by (namespace, standby, workload) (last_over_time(colo_standby_applied_timestamp_seconds[15m]))
+            unless (
+              max by (namespace, standby, workload) (last_over_time(colo_standby_applied_timestamp_seconds[15m]))
+              - max by (namespace, standby, workload) (last_over_time(colo_standby_proven_timestamp_seconds[15m])) <= 8 * 86400)
+            unless on (namespace, standby, workload) (colo_standby_drill_failed == 1
+              and on (namespace, standby) ALERTS{alertname="ColoStandbyDrillFailed", alertstate="firing"}))
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            No drill has proven a recent state of standby {{ $labels.standby }}. Affected VMs and claims: {{ $value }}
+          description: They have never passed a drill, or only with a state that is over eight days older than the present one.
+          runbook: >-
+            Run `kubectl describe standby -n {{ $labels.namespace }} {{ $labels.standby }}`, and read status.drill.
+          runbook_url: http://localhost:4173/runbooks/ColoStandbyUnproven.html

@@ -13,6 +13,8 @@ public sealed partial class AlertTests
     private static readonly string UnitTests = Path.Combine(
         Built.Repository, "tests", "integration", "Colo.Chart.Tests", "Monitoring", "colo-alerts.test.yaml");
 
+    private static readonly string StandbyTests = Path.Combine(Path.GetDirectoryName(UnitTests)!, "colo-standby-alerts.test.yaml");
+
     private static readonly string[] Named =
     [
         "ColoVolumeNotProtected", "ColoVolumeSuspended", "ColoVolumeStale", "ColoCheckpointTooOld", "ColoBufferNearlyFull",
@@ -21,6 +23,7 @@ public sealed partial class AlertTests
         "ColoBackupFailing", "ColoBackupLate", "ColoReconcileFailing", "ColoVmSharesNode", "ColoSiteShutDown",
         "ColoBackupPruneFailing", "ColoBackupDamaged", "ColoBackupCheckFailing", "ColoReplicationNetworkDown",
         "ColoVolumeDamaged", "ColoDiskFailing",
+        "ColoSiteSuperseded", "ColoStandbyBehind", "ColoStandbyNotReady", "ColoStandbyDrillFailed", "ColoStandbyUnproven",
     ];
 
     [Fact]
@@ -31,9 +34,13 @@ public sealed partial class AlertTests
     public Task Every_alert_fires_when_it_must_and_only_then() => Incident.RunAsync(UnitTests);
 
     [Fact]
+    public Task Every_alert_of_a_standby_fires_when_it_must_and_only_then() => Incident.RunAsync(StandbyTests);
+
+    [Fact]
     public async Task No_alert_is_untested()
     {
-        string[] tests = [.. (await ReadAsync(UnitTests))["tests"]!.AsArray().Select(t => (string)t!["name"]!)];
+        JsonNode[] files = [await ReadAsync(UnitTests), await ReadAsync(StandbyTests)];
+        string[] tests = [.. files.SelectMany(file => file["tests"]!.AsArray()).Select(t => (string)t!["name"]!)];
         string[] alerts = [.. (await AlertsAsync()).Select(r => (string)r["alert"]!)];
         alerts.ShouldBeSubsetOf([.. Named, "ColoOperatorDown"]);
         Named.ShouldBeSubsetOf(alerts);
