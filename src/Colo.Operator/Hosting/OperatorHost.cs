@@ -306,6 +306,7 @@ public static class OperatorHost
         services.AddSingleton<StandbyWatch>().AddSingleton<StandbyVms>().AddSingleton<RequestCheck>();
         services.AddSingleton<StandbySources>().AddSingleton<IVolumeInput>(s => s.GetRequiredService<StandbySources>());
         services.AddSingleton<UnitObserver>().AddSingleton<UnitExecutor>().AddSingleton<IControllerSource, StandbyController>();
+        services.AddSingleton<IControllerSource, StandbyMetrics>();
         if (options.Csi)
         {
             services.AddSingleton<StandbyClaims>();
