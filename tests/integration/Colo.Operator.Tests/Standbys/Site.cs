@@ -41,7 +41,7 @@ internal sealed class Site : IAsyncDisposable
         await server.Admin.OutputAsync("apply", "--server-side", "--force-conflicts", "-k", Path.Combine(Built.Repository, "crds"));
         await site.Cluster.InstallAsync(
             ["rbac-operator.yaml", "rbac-vm.yaml", "rbac-csi.yaml", "standby-policy.yaml"],
-            "--set", "vm.enabled=true", "--set", "backup.targets.nas.bucket=b,backup.targets.nas.secret=s");
+            "--set", "vm.enabled=true", "--set", "backup.targets.nas.bucket=bucket,backup.targets.nas.secret=s");
         site.controllers = bindsClaims ? await server.StartControllersAsync("persistentvolume-binder-controller") : null;
         foreach (string letter in (string[])["a", "b"])
         {
