@@ -9,7 +9,7 @@
 readonly purpose=$1 architecture=$2
 # Lockstep needs QEMU 11, and the same build on both nodes. Backports keep only their newest version.
 readonly qemu=${QEMU_VERSION:-1:11.1.4+ds-1~bpo13+2}
-readonly agent_tools=(mkfs.ext4 e2fsck resize2fs mkfs.xfs xfs_growfs blkid blockdev losetup mount findmnt fsfreeze
+readonly agent_tools=(mkfs.ext4 e2fsck resize2fs mkfs.xfs xfs_growfs xfs_repair blkid blockdev losetup mount findmnt fsfreeze
   unshare setpriv prlimit qemu-img tar gzip xz zstd bzip2 restic)
 readonly for_dotnet=base-files,base-passwd,mawk,ca-certificates,libstdc++6 shell=bash,dash,coreutils,diffutils,findutils,grep,sed,util-linux
 

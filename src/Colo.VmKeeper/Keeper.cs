@@ -47,7 +47,10 @@ internal sealed class Keeper
         using Socket errors = UnixListener.Open(Path.Combine(directory.Root, VmDirectory.DiskErrorSocketName));
         try
         {
-            AccessServer access = new(directory, AccessServer.SshOf(vm.Machine));
+            AccessServer access = new(directory, AccessServer.SshOf(vm.Machine))
+            {
+                DescribeBoot = () => keeper.boots.Describe(keeper.guest.HasAgentAnswered),
+            };
             await await Task.WhenAny(
                 vm.Orders.ServeAsync(orders, keeper.Report, stop), reader.RunAsync(vm.Networks.NeedsDhcpServer, stop),
                 keeper.StepAsync(stop), keeper.guest.RunAsync(stop), keeper.lockstep.WatchDisksAsync(errors, stop), access.RunAsync(stop),

@@ -134,6 +134,7 @@ public static class AgentHost
             services.GetRequiredService<ReplicaRegistry>().RequireForSnapshots,
             services.GetRequiredService<SnapshotExports>(),
             services.GetRequiredService<PeerClients>().OptionsFor));
+        builder.Services.AddSingleton<FilesystemChecks>();
         builder.Services.AddSingleton<ReplicaRegistry>();
         builder.Services.AddSingleton<IReplicaRegistry>(services => services.GetRequiredService<ReplicaRegistry>());
         builder.Services.AddHostedService(services => services.GetRequiredService<ReplicaRegistry>());

@@ -10,7 +10,7 @@ internal sealed class SessionCalls(IAsyncStreamReader<VmChunk> requests, IServer
     public async Task RelayVmAsync(string socketDirectory, CancellationToken token)
     {
         if (!await requests.MoveNext(token) || requests.Current.Target is not { Token: > 0 } target
-            || !VolumeRules.IsName(target.VmUid) || !VmAccessApi.Channels.Contains(target.Channel))
+            || !VolumeRules.IsName(target.VmUid) || target.Channel == VmChannel.Unspecified || !Enum.IsDefined(target.Channel))
         {
             throw new RpcException(new(StatusCode.InvalidArgument, "the first message needs a target with vm_uid, token and channel"));
         }

@@ -15,9 +15,13 @@ public sealed unsafe class FuseMount : IDisposable
 
     private FuseMount(SafeFileHandle mount) => this.mount = mount;
 
+    /// <summary>The path by which another process of root reaches the file system.</summary>
+    public string ProcPath => string.Create(CultureInfo.InvariantCulture, $"/proc/{Environment.ProcessId}/fd/{mount.DangerousGetHandle()}");
+
     /// <param name="source">The device name shown in /proc.</param>
+    /// <param name="allowsOthers">Users other than root may use a file that they were given.</param>
     /// <exception cref="IOException">The kernel has no FUSE, or this process lacks CAP_SYS_ADMIN.</exception>
-    public static FuseMount Create(FuseChannel channel, string source, int maxReadBytes)
+    public static FuseMount Create(FuseChannel channel, string source, int maxReadBytes, bool allowsOthers = false)
     {
         using SafeFileHandle context = Call(Constants.SYS_fsopen, "fuse", Constants.FSOPEN_CLOEXEC);
         Set(context, "source", source);
@@ -26,6 +30,11 @@ public sealed unsafe class FuseMount : IDisposable
         Set(context, "user_id", "0");
         Set(context, "group_id", "0");
         Set(context, "max_read", maxReadBytes.ToString(CultureInfo.InvariantCulture));
+        if (allowsOthers)
+        {
+            Configure(context, Constants.FSCONFIG_SET_FLAG, "allow_other", null);
+        }
+
         Configure(context, Constants.FSCONFIG_CMD_CREATE, null, null);
         nint fd = Libc.Syscall(
             Constants.SYS_fsmount, context.DangerousGetHandle(), Constants.FSMOUNT_CLOEXEC,

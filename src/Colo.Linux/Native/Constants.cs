@@ -77,6 +77,7 @@ internal static class Constants
     public const nint SYS_fsconfig = 431;
     public const nint SYS_fsmount = 432;
     public const int FSOPEN_CLOEXEC = 1;
+    public const int FSCONFIG_SET_FLAG = 0;
     public const int FSCONFIG_SET_STRING = 1;
     public const int FSCONFIG_CMD_CREATE = 6;
     public const int FSMOUNT_CLOEXEC = 1;

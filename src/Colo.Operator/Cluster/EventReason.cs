@@ -198,6 +198,9 @@ public static class EventReason
     /// <summary>Warning on a pod. The operator deleted the pod of a lost node, so that it starts on another node.</summary>
     public const string DeletedFromLostNode = "DeletedFromLostNode";
 
+    /// <summary>Warning on a Standby. A VM or claim has not passed its drill. The message says why.</summary>
+    public const string DrillFailed = "DrillFailed";
+
     /// <summary>Warning on a pod. The pod's node is lost, but the operator does not delete the pod. The message says why.</summary>
     public const string KeptOnLostNode = "KeptOnLostNode";
 

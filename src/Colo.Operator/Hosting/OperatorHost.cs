@@ -10,6 +10,7 @@ using Colo.Operator.Csi.Snapshots;
 using Colo.Operator.Csi.Volumes;
 using Colo.Operator.DeadMounts;
 using Colo.Operator.Drains;
+using Colo.Operator.Drills;
 using Colo.Operator.Keepers;
 using Colo.Operator.LostNodes;
 using Colo.Operator.Nodes;
@@ -65,6 +66,7 @@ public static class OperatorHost
         builder.Services.AddBackups(options);
         builder.Services.AddNodes();
         builder.Services.AddVms(options);
+        builder.Services.AddDrills();
         builder.Services.AddLeadership(options);
         builder.Services.AddProvisioning(options);
         builder.Services.AddSnapshotting(options);

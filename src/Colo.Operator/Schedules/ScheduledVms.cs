@@ -17,6 +17,7 @@ internal sealed class ScheduledVms(Resource<SnapshotSchedule> schedule, Snapshot
     private const int MaxPrefixLength = 38, HashLength = 6;
 
     private readonly Dictionary<string, ProtectedVirtualMachine> selected = vms.VmsIn(schedule.Key.Namespace)
+        .Where(vm => DrillMarks.CreatorOf(vm.Value.Metadata, vm.Key.Namespace) is null)
         .Where(vm => !vm.IsBeingDeleted && LabelSelectors.Selects(schedule.Value.Spec.Vms!, vm.Metadata.Labels))
         .ToDictionary(vm => vm.Key.Name, vm => vm.Value.WithPresentDisks(), StringComparer.Ordinal);
 

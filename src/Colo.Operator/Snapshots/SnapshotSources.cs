@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using Colo.Contracts;
 using Colo.Control;
 using Colo.Kubernetes;
@@ -7,7 +8,7 @@ using Colo.Operator.Volumes;
 
 namespace Colo.Operator.Snapshots;
 
-/// <summary>Looks up spec.source.snapshot. It only ever looks in the namespace of the volume that names it.</summary>
+/// <summary>Looks up spec.source.snapshot. It looks in the namespace of the volume that names it, except for a drill's clone.</summary>
 internal sealed class SnapshotSources : IVolumeInput
 {
     private readonly SnapshotWatch watch;
@@ -15,7 +16,8 @@ internal sealed class SnapshotSources : IVolumeInput
     private readonly string operatorNamespace;
     private readonly ISnapshotBackups? backups;
     private readonly IPendingRestores? restores;
-    private readonly KeyIndex<ReplicatedVolume> readers = new(volume => SourceOf(volume) is { } source ? [source] : []);
+    private readonly KeyIndex<ReplicatedVolume> readers;
+    private readonly ConcurrentDictionary<object, (ObjectKey Snapshot, string Reader)> holds = new();
 
     public SnapshotSources(
         SnapshotWatch watch, ClusterWatch cluster, SnapshotVolumes volumes, OperatorOptions options, ISnapshotBackups? backups = null,
@@ -23,13 +25,23 @@ internal sealed class SnapshotSources : IVolumeInput
     {
         (this.watch, this.volumes, this.backups, this.restores) = (watch, volumes, backups, restores);
         operatorNamespace = options.Namespace;
+        readers = new(volume => SourceOf(volume) is { } source ? [source] : []);
         cluster.VolumeChanged += readers.Apply;
     }
 
     /// <summary>The name of a volume that still has to copy the snapshot, or null. One that is too small can never finish.</summary>
     public string? ReaderOf(Resource<ReplicatedVolumeSnapshot> snapshot) => readers.ReferrersOf(snapshot.Key)
         .Where(volume => !volume.IsBeingDeleted && SourceRules.Fits(snapshot.Value, volume.Value))
-        .Select(volume => volume.Key.Name).Min(StringComparer.Ordinal);
+        .Select(volume => volume.Key.Name)
+        .Concat(holds.Values.Where(hold => hold.Snapshot == snapshot.Key).Select(hold => hold.Reader)).Min(StringComparer.Ordinal);
+
+    /// <summary>Makes a deletion wait for a reader that ends with this process.</summary>
+    public Subscription Hold(ObjectKey snapshot, string reader)
+    {
+        object hold = new();
+        holds[hold] = (snapshot, reader);
+        return new(() => holds.TryRemove(hold, out _));
+    }
 
     /// <summary>Names the claim or volume for which the deletion of the snapshot waits. Null if there is none, or no deletion.</summary>
     public async Task<string?> AwaitedByDeletionAsync(Resource<ReplicatedVolumeSnapshot> snapshot, CancellationToken token) =>
@@ -96,11 +108,17 @@ internal sealed class SnapshotSources : IVolumeInput
             : await backups.LocateAsync(snapshot, isRandom, token);
 
     /// <summary>Null once the volume has its content. A revert is a later fill that needs no source.</summary>
-    private static ObjectKey? SourceOf(Resource<ReplicatedVolume> volume) =>
+    private ObjectKey? SourceOf(Resource<ReplicatedVolume> volume) =>
         volume.Value.Spec.Source.Snapshot is { } name
         && volume.Value.Status is not { RecordRevision: not null, RecordFill: null or { State: FillState.Complete } or { Round: > 0 } }
-            ? new(volume.Key.Namespace, name)
+            ? new(SourceNamespaceOf(volume.Value.Metadata), name)
             : null;
+
+    private string SourceNamespaceOf(ObjectMetadata volume) =>
+        DrillMarks.CreatorOf(volume, operatorNamespace) is not null
+        && volume.Annotations?.GetValueOrDefault(DrillMarks.SourceNamespaceAnnotation) is { } other
+            ? other
+            : volume.Namespace;
 
     /// <summary>Null if it must be read from its backup. The status has the ID from the same write as the size.</summary>
     private async Task<SnapshotLocation?> LocateOnNodesAsync(

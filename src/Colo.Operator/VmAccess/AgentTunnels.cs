@@ -31,7 +31,20 @@ internal sealed class AgentTunnels(AgentWatcher agents, TimeProvider time, Agent
         await Session.RelayAsync(await accept(), call.ResponseStream, call.RequestStream, time, token);
     }
 
-    private GrpcChannel ChannelTo(string node)
+    /// <summary>Lets the operator itself use a session with a VM. The session ends when <paramref name="use"/> returns.</summary>
+    /// <exception cref="AccessRefusedException">The session cannot be opened.</exception>
+    public async Task<T> UseAsync<T>(
+        string node, VmTarget target, Func<AsyncDuplexStreamingCall<VmChunk, VmChunk>, Task<T>> use, CancellationToken token)
+    {
+        using GrpcChannel channel = ChannelTo(node);
+        using AsyncDuplexStreamingCall<VmChunk, VmChunk> call =
+            new Contracts.Agent.AgentClient(channel).ConnectVm(cancellationToken: token);
+        await OpenAsync(call, node, new() { Target = target }, token);
+        return await use(call);
+    }
+
+    /// <exception cref="AccessRefusedException">The agent's address is unknown.</exception>
+    public GrpcChannel ChannelTo(string node)
     {
         if (agents.Describe(node).Address is not { } address || !AgentConnection.IsValidAddress(address, needsTls: true))
         {

@@ -51,7 +51,7 @@ internal sealed class VmMetrics
         string[] labels = [vm.Key.Namespace, vm.Key.Name];
         VmStatus status = outcome.Status;
         bool shouldRun = (vm.Value with { Status = status }).ShouldRun && !vm.IsBeingDeleted
-            && status.Reason != VmStatusReason.SiteShutDown;
+            && status.Reason != VmStatusReason.SiteShutDown && DrillMarks.CreatorOf(vm.Value.Metadata, vm.Key.Namespace) is null;
         string primary = status.Record.Primary?.Node ?? "", secondary = status.Record.Secondary?.Node ?? "";
         phases.Show(vm.Key, ([$"{status.Phase}"], 1));
         info.Show(vm.Key, ([vm.Value.Spec.Protection.Mode.ToString(), primary, secondary], 1));

@@ -13,6 +13,9 @@ internal sealed class AccessServer(VmDirectory directory, IPEndPoint? ssh)
 
     private Stream? console;
 
+    /// <summary>Without it, the channel BootReport is refused.</summary>
+    public Func<BootReport>? DescribeBoot { get; init; }
+
     public static IPEndPoint? SshOf(VmMachine machine) =>
         machine.Networks.Any(network => network.IsPodNetwork) ? new(IPAddress.Parse(PodNetwork.GuestAddress), 22) : null;
 
@@ -31,6 +34,13 @@ internal sealed class AccessServer(VmDirectory directory, IPEndPoint? ssh)
         try
         {
             VmChannel channel = await VmAccessSocket.ReadRequestAsync(client, stop);
+            if (channel == VmChannel.BootReport && DescribeBoot is not null)
+            {
+                await VmAccessSocket.AnswerAsync(client, "", stop);
+                await KeeperMessage.SendAsync(accepted, DescribeBoot(), stop);
+                return;
+            }
+
             using Socket socket = new(
                 channel == VmChannel.Ssh ? AddressFamily.InterNetwork : AddressFamily.Unix, SocketType.Stream, ProtocolType.Unspecified);
             string refusal = await TryConnectAsync(socket, channel, stop);

@@ -46,6 +46,15 @@ internal sealed partial class ConsoleHistory(string qemuDirectory)
         }
     }
 
+    /// <summary>The end of the console of all boots, without escape sequences.</summary>
+    public ByteString Plain()
+    {
+        lock (guard)
+        {
+            return ByteString.CopyFrom(WithThisBoot());
+        }
+    }
+
     /// <summary>The guest reboots in the same QEMU, as after a panic without pvpanic, or when its watchdog expires.</summary>
     public void NoteReset()
     {

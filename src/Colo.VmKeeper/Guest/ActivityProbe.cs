@@ -20,6 +20,8 @@ internal sealed class ActivityProbe(Firmware firmware, ILogger log)
     private bool hasSystem;
     private bool hadVirtioDrivers;
 
+    public bool HasSystem => hasSystem;
+
     public GuestActivity Activity => run is { Count: >= SamplesInARow, Seen: var seen } ? seen : GuestActivity.Unspecified;
 
     /// <exception cref="IOException">QEMU has ended, or lacks a command.</exception>

@@ -14,12 +14,15 @@ internal sealed class GuestWatch(KeptVm vm, GuestReader reader, GuestClock clock
 
     /// <summary>Null until the first poll of the running guest.</summary>
     private IReadOnlyList<string>? addresses;
+    private long answeredBoot = -1;
     private volatile FreezeLease? freeze;
     private TaskCompletionSource agentNeeded = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public GuestShutdown Shutdown { get; } = new(vm.Directory, TimeProvider.System);
 
     public bool IsHung => hang.IsHung;
+
+    public bool HasAgentAnswered => Interlocked.Read(ref answeredBoot) == vm.Qemu.Resets;
 
     private bool IsLive =>
         vm.Own is { IsSecondary: false, State: VmState.Running or VmState.Copying or VmState.Protected or VmState.Migrating };
@@ -203,6 +206,7 @@ internal sealed class GuestWatch(KeptVm vm, GuestReader reader, GuestClock clock
         }
 
         hang.NoteAnswer(boot);
+        Interlocked.Exchange(ref answeredBoot, boot);
         return true;
     }
 }

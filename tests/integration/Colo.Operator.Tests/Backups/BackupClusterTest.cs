@@ -50,11 +50,7 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
         await AddNodeAsync("a");
         await AddNodeAsync("b");
         await InstallAsync();
-        Operator = await HostOperatorAsync(
-        [
-            $"--tls-directory={await CertificateAsync(TestAuthority.OperatorName)}", $"--backup-target={Target}=127.0.0.1:{backupPort}",
-            $"--watch-namespaces={Cluster.Namespace},{Tenant}", $"--metrics-listen=127.0.0.1:{MetricsPort}", .. MoreOperatorArguments,
-        ]);
+        Operator = await HostOperatorAsync(await OperatorArgumentsAsync());
         await ProtectedVolumeAsync();
         await File.WriteAllBytesAsync(Cluster.File("random"), RandomNumberGenerator.GetBytes(DataBytes));
         await File.WriteAllBytesAsync(Expected, new byte[16 << 20]);
@@ -68,6 +64,12 @@ public abstract class BackupClusterTest(KubeApiServerFixture kube) : ClusterTest
         Authority.Dispose();
         GC.SuppressFinalize(this);
     }
+
+    protected async Task<string[]> OperatorArgumentsAsync() =>
+    [
+        $"--tls-directory={await CertificateAsync(TestAuthority.OperatorName)}", $"--backup-target={Target}=127.0.0.1:{backupPort}",
+        $"--watch-namespaces={Cluster.Namespace},{Tenant}", $"--metrics-listen=127.0.0.1:{MetricsPort}", .. MoreOperatorArguments,
+    ];
 
     /// <summary>Runs before the operator starts.</summary>
     protected virtual Task InstallAsync() => Task.CompletedTask;

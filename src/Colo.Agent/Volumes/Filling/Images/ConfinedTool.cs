@@ -35,10 +35,12 @@ internal sealed class ConfinedTool : IAsyncDisposable
     private readonly Task<string> errors;
     private readonly string name;
 
-    private ConfinedTool(string[] confinement, string[] command, string input, string output, long maxBytes)
+    private ConfinedTool(string[] confinement, string[] command, string input, string output, long maxBytes, bool canGrow = true)
     {
+        // xfs_repair exits unless it can lift the limit of the file size.
+        string fileSize = canGrow ? FormattableString.Invariant($" --fsize={maxBytes}") : "";
         string[] limits = FormattableString.Invariant(
-            $"prlimit --core=0 --data={MaxMemoryBytes} --fsize={maxBytes} --cpu={BaseCpuSeconds + (maxBytes >> 20)}").Split(' ');
+            $"prlimit --core=0 --data={MaxMemoryBytes}{fileSize} --cpu={BaseCpuSeconds + (maxBytes >> 20)}").Split(' ');
         ProcessStartInfo start = new("/bin/sh", ["-c", Redirect, "sh", input, output, .. confinement, .. limits, .. command])
         {
             UseShellExecute = false,
@@ -75,6 +77,17 @@ internal sealed class ConfinedTool : IAsyncDisposable
 
         string[] sandbox = confinement.SharesRoot ? confinement.InSharedRoot() : await EmptyRootAsync(confinement, command[0], token);
         return new(sandbox, command, input, output ?? NoFile, maxBytes);
+    }
+
+    /// <summary>Runs a program that may change a disk, whose path becomes its last argument. Its errors are in its output.</summary>
+    /// <param name="disk">A file that admits every user, and that this process must not touch.</param>
+    /// <exception cref="FillException">The sandbox is not available.</exception>
+    public static async Task<ConfinedTool> StartOnDiskAsync(
+        Confinement confinement, string[] command, string disk, long diskBytes, CancellationToken token)
+    {
+        // The checkers of filesystems reject --help, so another program tries the sandbox.
+        string[] sandbox = confinement.SharesRoot ? confinement.InSharedRoot() : await EmptyRootAsync(confinement, "prlimit", token);
+        return new(sandbox, ["sh", "-c", """exec "$@" 2>&1""", "sh", .. command, OutputPath], NoFile, disk, diskBytes, canGrow: false);
     }
 
     /// <exception cref="FillException">The program could not be started.</exception>
