@@ -177,11 +177,52 @@ spec:
                     minLength: 1
                     maxLength: 100
                     default: "0 3 * * *"
+                  timeZone:
+                    description: Time zone of the schedule, as an IANA name such as Europe/Berlin.
+                    type: string
+                    minLength: 1
+                    maxLength: 63
+                    default: UTC
+                  suspend:
+                    description: If true, a drill runs only on request.
+                    type: boolean
+                    default: false
+                  timeout:
+                    description: Time that a guest gets to boot. A drill also fails if another step makes no progress for this long. This field must be from 5s to 6h.
+                    type: string
+                    maxLength: 64
+                    pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
+                    default: "10m"
+                  exclude:
+                    description: VMs and claims that are followed, but get no drill.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 321
+                      pattern: "^[a-z0-9][-a-z0-9]*/(vm|pvc)/[a-z0-9][-a-z0-9.]*$"
+                    maxItems: 256
+                    default: []
+                  withoutAgent:
+                    description: VMs without a guest agent. Such a VM passes if an operating system starts, writes to its disks and runs until the timeout.
+                    type: array
+                    items:
+                      type: string
+                      maxLength: 321
+                      pattern: "^[a-z0-9][-a-z0-9]*/vm/[a-z0-9][-a-z0-9.]*$"
+                    maxItems: 256
+                    default: []
+                  mountXfs:
+                    description: If true, the kernel of a node mounts the clone of an XFS claim, as it would after a promotion. Nothing else can replay XFS's log.
+                    type: boolean
+                    default: false
                 default: {}
             x-kubernetes-validations:
             - rule: "!self.maxAge.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.maxAge) >= duration('1m')"
               message: must be at least 1m
               fieldPath: .maxAge
+            - rule: "!self.drill.timeout.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.drill.timeout) >= duration('5s') && duration(self.drill.timeout) <= duration('6h')"
+              message: must be from 5s to 6h
+              fieldPath: .drill.timeout
           status:
             description: Current state of the standby. The operator writes it.
             type: object
@@ -259,6 +300,11 @@ spec:
                     - Running
                     - Done
                     - Refused
+                  workloads:
+                    description: While it runs, the VMs and claims that it changes. For a promotion, each has its TERM-SITE.
+                    type: object
+                    additionalProperties:
+                      type: string
                   message:
                     description: What it waits for, why it was refused, or what it has done.
                     type: string
@@ -270,6 +316,68 @@ spec:
                     description: Due time of the next drill.
                     type: string
                     format: date-time
+                  message:
+                    description: Why drills do not run as planned. It is absent if they do.
+                    type: string
+                  request:
+                    description: The last accepted value of the annotation colo.dev/drill-request.
+                    type: string
+                  requested:
+                    description: The VMs and claims whose requested drill has not ended yet.
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        workload:
+                          description: NAMESPACE/vm/NAME or NAMESPACE/pvc/NAME.
+                          type: string
+                        readsData:
+                          description: If true, the drill reads all its backups from the target.
+                          type: boolean
+                  running:
+                    description: The drill that is in progress.
+                    type: object
+                    properties:
+                      id:
+                        description: Identifies the drill. The names of its clones contain it.
+                        type: string
+                      workload:
+                        description: NAMESPACE/vm/NAME or NAMESPACE/pvc/NAME.
+                        type: string
+                      step:
+                        description: "How far the drill is. CheckingBackups: The backups in the target are being checked. Cloning: The disks of a VM are being cloned. Booting: The clone of a VM boots. CheckingFilesystem: The clone of a claim is being checked."
+                        type: string
+                        enum:
+                        - CheckingBackups
+                        - Cloning
+                        - Booting
+                        - CheckingFilesystem
+                      message:
+                        description: What the step does, or waits for.
+                        type: string
+                      snapshots:
+                        description: The snapshots of the state that is being checked.
+                        type: array
+                        items:
+                          type: string
+                      stateTime:
+                        description: Time of that state.
+                        type: string
+                        format: date-time
+                      progress:
+                        description: Grows while the step advances. Its unit depends on the step.
+                        type: integer
+                        format: int64
+                      progressTime:
+                        description: Time at which the step has last advanced.
+                        type: string
+                        format: date-time
+                      backupReason:
+                        description: Why the check of the backups has failed, in CamelCase. The drill still checks the clone.
+                        type: string
+                      backupMessage:
+                        description: Result of the check of the backups.
+                        type: string
                   results:
                     description: One entry for each VM and claim that has had a drill.
                     type: array
@@ -293,6 +401,9 @@ spec:
                           description: Time of the newest state that has passed a drill.
                           type: string
                           format: date-time
+                        screen:
+                          description: Name of the Secret beside the Standby that holds the guest's screen and console from the end of that drill.
+                          type: string
               conditions:
                 description: The condition Ready. It is True if the target answers, and all that is followed is recent and can be promoted.
                 type: array

@@ -12,7 +12,7 @@ internal static class StandbyCommands
 
     public static Command Create() => new("standby", "Show, promote or demote a site that follows the backups of another")
     {
-        Status(), Promote(), Demote(), NodeClient.OperatorNamespace,
+        Status(), Promote(), Demote(), DrillCommand.Create(), NodeClient.OperatorNamespace,
     };
 
     private static Command Status()

@@ -53,7 +53,7 @@ public sealed class ClaimDrillTests(KubeApiServerFixture kube) : DrillClusterTes
               name: {{name}}
               namespace: {{Cluster.Namespace}}
               annotations: {colo.dev/claim: {{Tenant}}/{{name}}, colo.dev/volume-mode: {{volumeMode}}, colo.dev/storage-class: drilled}
-            spec: {volume: {{name}}, backupTarget: {{Target}}}
+            spec: {volume: {{name}}, backupTarget: {{Target}} }
             """);
     }
 }

@@ -33,8 +33,8 @@ public abstract class DrillClusterTest(KubeApiServerFixture kube) : BackupCluste
             $$"""
             apiVersion: colo.dev/v1alpha1
             kind: ReplicatedVolume
-            metadata: {name: {{name}}, namespace: {{space}}}
-            spec: {size: "{{new FileInfo(image).Length}}"}
+            metadata: {name: {{name}}, namespace: {{space}} }
+            spec: {size: "{{new FileInfo(image).Length}}" }
             """);
         await KubectlAsync("-n", space, "wait", "--for=jsonpath={.status.phase}=Protected", $"rvol/{name}", "--timeout=60s");
         string uri = await KubectlAsync("-n", space, "get", $"rvol/{name}", "-o=jsonpath={.status.endpoint.uri}");
@@ -52,7 +52,7 @@ public abstract class DrillClusterTest(KubeApiServerFixture kube) : BackupCluste
             $$"""
             apiVersion: colo.dev/v1alpha1
             kind: Standby
-            metadata: {name: site, namespace: {{Cluster.Namespace}}}
+            metadata: {name: site, namespace: {{Cluster.Namespace}} }
             spec: {target: {{Target}}, drill: { {{drill}} } }
             """);
     }

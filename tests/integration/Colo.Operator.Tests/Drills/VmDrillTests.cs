@@ -106,8 +106,8 @@ public sealed class VmDrillTests(KubeApiServerFixture kube) : DrillClusterTest(k
               name: drill-forged
               namespace: {{Tenant}}
               labels: {colo.dev/drill: site}
-              annotations: {colo.dev/drill-source-namespace: {{Cluster.Namespace}}}
-            spec: {size: 16Mi, source: {snapshot: other}}
+              annotations: {colo.dev/drill-source-namespace: {{Cluster.Namespace}} }
+            spec: {size: 16Mi, source: {snapshot: other} }
             """);
         await KubectlAsync("-n", Cluster.Namespace, "delete", "standby/site");
         await NoClonesAsync();
@@ -150,7 +150,7 @@ public sealed class VmDrillTests(KubeApiServerFixture kube) : DrillClusterTest(k
             $$"""
             apiVersion: colo.dev/v1alpha1
             kind: ProtectedVirtualMachine
-            metadata: {name: real, namespace: {{Cluster.Namespace}}}
+            metadata: {name: real, namespace: {{Cluster.Namespace}} }
             spec: {running: false, memory: 16Mi, disks: [{name: root, volume: v}]}
             """);
 
@@ -171,7 +171,7 @@ public sealed class VmDrillTests(KubeApiServerFixture kube) : DrillClusterTest(k
             $$"""
             apiVersion: colo.dev/v1alpha1
             kind: ProtectedVirtualMachine
-            metadata: {name: {{name}}, namespace: {{Tenant}}}
+            metadata: {name: {{name}}, namespace: {{Tenant}} }
             spec:
               running: false
               memory: 256Mi
