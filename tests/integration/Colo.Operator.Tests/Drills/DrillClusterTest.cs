@@ -38,7 +38,7 @@ public abstract class DrillClusterTest(KubeApiServerFixture kube) : BackupCluste
             """);
         await KubectlAsync("-n", space, "wait", "--for=jsonpath={.status.phase}=Protected", $"rvol/{name}", "--timeout=60s");
         string uri = await KubectlAsync("-n", space, "get", $"rvol/{name}", "-o=jsonpath={.status.endpoint.uri}");
-        (await Tool.RunAsync("qemu-img", "convert", "-n", "--target-is-zero", "-f", "raw", "-O", "raw", image, uri)).EnsureSuccess();
+        (await Tool.RunAsync("qemu-img", "convert", "-n", "--target-is-zero", "-f", "raw", "-O", "raw", image, uri.Trim())).EnsureSuccess();
     }
 
     /// <summary>Deletes all but the backups, and applies the Standby.</summary>
