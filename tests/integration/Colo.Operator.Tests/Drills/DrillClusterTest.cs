@@ -20,7 +20,7 @@ public abstract class DrillClusterTest(KubeApiServerFixture kube) : BackupCluste
         }
 
         await Cluster.InstallAsync(
-            ["rbac-operator.yaml", "rbac-vm.yaml", "drill.yaml"],
+            ["rbac-operator.yaml", "rbac-vm.yaml", "vm-services.yaml", "drill.yaml"],
             "--set", "vm.enabled=true", "--set", $"backup.targets.{Target}.bucket=any", "--set", $"backup.targets.{Target}.secret=any");
     }
 
