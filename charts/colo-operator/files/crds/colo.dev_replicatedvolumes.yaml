@@ -490,6 +490,9 @@ spec:
                   revert:
                     description: ID of the snapshot to which this round reverts the disk.
                     type: string
+                  backup:
+                    description: On a standby, the backup whose content the disk gets instead. Only its differences from that snapshot are read.
+                    type: string
               consumers:
                 description: The nodes that may use the volume as a block device. Absent if there are none.
                 type: array
