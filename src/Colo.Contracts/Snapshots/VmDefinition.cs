@@ -40,7 +40,7 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
         WithPresentHardware(vm.Spec, vm.Status?.Record ?? new()),
         vm.VolumeNames().ToDictionary(name => name, name => volume(name) with { Source = new() }, StringComparer.Ordinal))
     {
-        Labels = vm.Metadata.Labels,
+        Labels = vm.Metadata.Labels?.Where(label => label.Key != Standby.Label).ToDictionary(StringComparer.Ordinal),
     };
 
     /// <exception cref="InvalidDataException">The text is damaged, or is from a later release.</exception>
@@ -97,6 +97,7 @@ public sealed record VmDefinition(string Name, string MacSeed, VmSpec Spec, IRea
         spec = kept.Disks.SequenceEqual(fresh.Disks) && kept.Networks.SequenceEqual(fresh.Networks) ? spec : kept;
         return spec with
         {
+            Running = spec.Running && record.PoweredOff != true,
             HardwareVersion = record.Primary is not null && machine is not null ? machine.HardwareVersion : spec.EffectiveHardwareVersion,
             MachineType = spec.MachineType ?? (spec.Profile.HasMachineType(record.MachineType) ? record.MachineType : null),
             Disks = [.. spec.Disks.Select(disk => disk with { Source = null })],
