@@ -30,7 +30,7 @@ internal sealed class BlobIndex
     /// <summary>It holds only what intact index files list, and the blobs of uploads.</summary>
     public bool IsRefreshable => !isRecovered && !isAmended && Inventory is { HasDamage: false, IsMixed: false };
 
-    /// <summary>Its memory, as a number of blobs. A position of a disk takes a sixteenth of a blob, and a pack four times as much.</summary>
+    /// <summary>Its memory, as a number of blobs. A pack takes as much as 4 blobs, and so do 64 positions of a disk.</summary>
     public long Weight => count + (4L * packs.Count) + recent.Sum(content => content.Blobs.Length / 16);
 
     /// <summary>Leaves out damaged index files and suspect packs. So an upload stores their blobs again.</summary>

@@ -15,7 +15,7 @@ internal sealed class BlobLayout
     /// <summary>`restic restore --sparse` recognizes a blob of zeroes only at this size.</summary>
     public const int BlockBytes = 512 << 10;
 
-    /// <summary>A write of 4 KiB costs 8 times its size. Smaller pieces would add more to the tree of a large disk than they save.</summary>
+    /// <summary>A write of 4 KiB costs 8 times its size. Smaller pieces would add more to a large tree than they save.</summary>
     public const int PieceBytes = 32 << 10;
 
     /// <summary>32 GiB, whose pieces take 36 MiB in each backup's tree, and 60 MiB in the index.</summary>

@@ -5,7 +5,7 @@ namespace Colo.Backup.Restic;
 /// <summary>Replaces index files. The new ones are stored first, so each intact blob is listed at every moment.</summary>
 internal static class IndexRewrite
 {
-    /// <summary>Each backup adds a file, and reads all of them.</summary>
+    /// <summary>Each backup adds a file, and the first one after a restart reads all of them.</summary>
     private const int MaxSmallFiles = 4, SmallBytes = 1 << 20;
 
     /// <summary>A full file is not small.</summary>
@@ -13,9 +13,15 @@ internal static class IndexRewrite
 
     public static async Task MergeSmallAsync(Repository repository, RepositoryLock held, Inventory inventory, CancellationToken token)
     {
+        // A file waits until the smaller ones have its size, so that a merge does not copy the entries of all former backups again.
+        List<StoredFile> small = [.. inventory.Files.Where(file => file.LengthBytes < SmallBytes).OrderBy(file => file.LengthBytes)];
+        while (small.Count > 0 && 2 * small[^1].LengthBytes > small.Sum(file => file.LengthBytes))
+        {
+            small.RemoveAt(small.Count - 1);
+        }
+
         // restic fails if an index file vanishes while it starts.
-        if (held.WasAlone && !inventory.IsMixed
-            && inventory.Files.FindAll(file => file.LengthBytes < SmallBytes) is { Count: > MaxSmallFiles } small)
+        if (held.WasAlone && !inventory.IsMixed && small.Count > MaxSmallFiles)
         {
             // If the keys may not delete, each merge would only add another copy of the index.
             await repository.RequireDeletionAsync(token);

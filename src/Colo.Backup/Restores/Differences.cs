@@ -47,7 +47,8 @@ internal sealed class Differences(Repositories repositories, BackupFiles files, 
         await Parallel.ForAsync(0, content.Blobs.Length, parallel, async (position, reading) =>
         {
             BlockRange range = content.Layout.RangeAt(position);
-            bool isSame = data.IsAnySet(range) ? await HashAsync(source, range, reading) == content.IdAt(position) : content.IsZero(position);
+            bool isSame =
+                data.IsAnySet(range) ? await HashAsync(source, range, reading) == content.IdAt(position) : content.IsZero(position);
             _ = isSame ? 0 : differences.Set(range);
         });
 

@@ -65,7 +65,7 @@ public sealed class DayTests(SeaweedFs store) : IClassFixture<SeaweedFs>
         (Cost early, Cost late) = (Cost.Mean(costs[Hour..(2 * Hour)]), Cost.Mean(costs[^Hour..]));
         TestContext.Current.TestOutputHelper!.WriteLine($"second hour: {early}, heap {heap[1]}\nlast hour: {late}, heap {heap[^1]}");
         late.Requests.ShouldBeLessThanOrEqualTo(early.Requests + AddedPages + 1);
-        late.ReadBytes.ShouldBeLessThan(MiB);
+        late.ReadBytes.ShouldBeLessThan(4 * early.ReadBytes);
         late.AllocatedBytes.ShouldBeLessThan(1.5 * early.AllocatedBytes);
         heap[^1].ShouldBeLessThan(heap[1] + (32 * MiB));
         (await target.RestoreAsync(references[^1])).AsSpan().SequenceEqual(bytes).ShouldBeTrue();

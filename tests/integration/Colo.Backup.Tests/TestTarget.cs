@@ -165,7 +165,9 @@ internal sealed class TestTarget : IAsyncDisposable
     public async Task ShouldHoldAsync(string reference, byte[] expected)
     {
         (await RestoreAsync(reference)).ShouldBe(expected);
-        await ResticAsync("check", "--read-data");
+
+        // A sweep may repeat the prune that a removal has just run.
+        await ResticAsync("check", "--read-data", "--retry-lock", "1m");
         string folder = Temp.File(Guid.NewGuid().ToString("N"));
         await ResticAsync("restore", reference.Split('/')[^1], "--target", folder);
         (await File.ReadAllBytesAsync(Path.Combine(folder, "disk.raw"))).ShouldBe(expected);
