@@ -6,7 +6,7 @@ namespace Colo.Cli.Installation;
 internal static class StandbyNotice
 {
     /// <summary>Null unless a Standby holds the object.</summary>
-    public static string? Of(ObjectMetadata? metadata) => metadata is not null && Standby.HolderOf(metadata) is { } name
+    public static string? Of(ObjectMetadata? metadata) => metadata is not null && StandbyHold.Of(metadata) is { } name
         ? $"The Standby {name} keeps it as a copy, which is unusable until a promotion. See `{CalledAs.Command} standby status {name}`."
         : null;
 

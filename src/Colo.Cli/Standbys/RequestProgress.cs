@@ -20,7 +20,6 @@ internal sealed class RequestProgress(ClusterConnection cluster, Standby standby
     private static readonly TimeSpan PodsInterval = TimeSpan.FromSeconds(2);
 
     private readonly Dictionary<string, string> printed = new(StringComparer.Ordinal);
-    private readonly Dictionary<string, DateTimeOffset> lastApplied = new(StringComparer.Ordinal);
     private long begun;
     private long? podsReadAt;
 
@@ -29,13 +28,12 @@ internal sealed class RequestProgress(ClusterConnection cluster, Standby standby
     public async Task FollowAsync(string request, CancellationToken token)
     {
         begun = Stopwatch.GetTimestamp();
-        Remember(standby);
         try
         {
             Standby done = await UntilDoneAsync(request, token);
             Dictionary<ObjectKey, string> late = promotes ? await UntilVmsRunAsync(done.Status!, token) : [];
             Console.WriteLine(Printable.Of($"{Subject} is done. {done.Status!.Request!.Message}".TrimEnd()));
-            Console.Write(StandbyView.Result(StandbySummary.Of(done, doubt: null, DateTimeOffset.UtcNow), lastApplied));
+            Console.Write(StandbyView.Result(StandbySummary.Of(done, doubt: null, DateTimeOffset.UtcNow)));
             if (late.Count > 0)
             {
                 throw new CommandException(
@@ -109,7 +107,6 @@ internal sealed class RequestProgress(ClusterConnection cluster, Standby standby
     private async Task<Standby?> ReadAsync(string request, CancellationToken token)
     {
         Standby seen = await new StandbyClient(cluster).ReadAgainAsync(standby, token);
-        Remember(seen);
         return seen.Status?.Request?.Request == request ? seen
             : seen.Metadata.Annotations?.GetValueOrDefault(StandbyRequest.Annotation) == request ? null
             : throw new CommandException(
@@ -139,7 +136,7 @@ internal sealed class RequestProgress(ClusterConnection cluster, Standby standby
                 (bool isSettled, string text) = await vms.FindAsync(key, token) switch
                 {
                     null => (false, "it does not exist"),
-                    { } vm when Standby.HolderOf(vm.Metadata) is not null => (false, "the Standby still holds it"),
+                    { } vm when StandbyHold.Of(vm.Metadata) is not null => (false, "the Standby still holds it"),
                     { ShouldRun: false } => (true, "it stays stopped, as its spec or its guest says"),
                     { Status: { } seen } vm when seen.ObservedGeneration >= vm.Metadata.Generation =>
                         boot.ResultIn(seen) is null ? (false, seen.Message) : (true, $"it runs on {seen.Record.Primary!.Node}"),
@@ -153,14 +150,6 @@ internal sealed class RequestProgress(ClusterConnection cluster, Standby standby
             }
 
             return waiting.Count < before ? waiting : null;
-        }
-    }
-
-    private void Remember(Standby seen)
-    {
-        foreach (StandbyWorkload workload in (seen.Status?.Workloads ?? []).Where(workload => workload.AppliedTime is not null))
-        {
-            lastApplied[workload.Id] = workload.AppliedTime!.Value;
         }
     }
 

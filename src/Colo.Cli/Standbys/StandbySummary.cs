@@ -32,7 +32,7 @@ internal sealed record StandbySummary(
 /// <param name="Drill">Null if the workload has had no drill.</param>
 internal sealed record WorkloadSummary(
     string Workload, WorkloadPhase Phase, string? Reason, string Message, Loss? Loss, long? LossSeconds, DateTimeOffset? AppliedTime,
-    DateTimeOffset? BackupTime, DrillResult? Drill)
+    DateTimeOffset? PromotedTime, DateTimeOffset? BackupTime, DrillResult? Drill)
 {
     public static WorkloadSummary Of(StandbyWorkload workload, DrillResult? drill, DateTimeOffset now)
     {
@@ -45,8 +45,8 @@ internal sealed record WorkloadSummary(
             { AppliedTime: { } applied } => (Standbys.Loss.LaterWrites, Math.Max(0, (long)(now - applied).TotalSeconds)),
         };
         return new(
-            workload.Id, workload.Phase, workload.Reason, workload.Message, loss, seconds, workload.AppliedTime, workload.BackupTime,
-            drill);
+            workload.Id, workload.Phase, workload.Reason, workload.Message, loss, seconds, workload.AppliedTime, workload.PromotedTime,
+            workload.BackupTime, drill);
     }
 }
 

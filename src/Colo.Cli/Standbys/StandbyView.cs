@@ -34,15 +34,11 @@ internal static class StandbyView
         Width);
 
     /// <summary>The state with which each workload has come out of a request.</summary>
-    /// <param name="lastApplied">The last state that each workload was seen with. An active one may report none.</param>
-    public static string Result(StandbySummary standby, IReadOnlyDictionary<string, DateTimeOffset> lastApplied)
+    public static string Result(StandbySummary standby)
     {
         return Terminal.Capture(console => Table(console, standby.Workloads, [.. Identity, new("STATE OF", StateOf)]), Width);
 
-        string StateOf(WorkloadSummary workload) => workload.AppliedTime is { } applied ? Invariant($"{applied:u}")
-            : workload.Phase == WorkloadPhase.Active && lastApplied.TryGetValue(workload.Workload, out DateTimeOffset seen)
-                ? Invariant($"{seen:u}{(seen >= workload.BackupTime ? "" : " or later")}")
-            : "-";
+        static string StateOf(WorkloadSummary one) => (one.AppliedTime ?? one.PromotedTime) is { } time ? Invariant($"{time:u}") : "-";
     }
 
     public static string Join(string label, string message) => message.Length == 0 ? label : $"{label}: {message}";

@@ -84,7 +84,7 @@ public static class StatusView
         }
 
         Section(console, "Errors", Errors(status));
-        if (!isOfClaim && Standby.HolderOf(volume.Metadata) is null)
+        if (!isOfClaim && StandbyHold.Of(volume.Metadata) is null)
         {
             Section(console, "Endpoints", Endpoints(status), wrap: false);
         }

@@ -9,11 +9,6 @@ public sealed record Standby
     public const string KindName = "Standby";
     public const string Plural = "standbys";
 
-    /// <summary>
-    /// Label on a volume, a snapshot or a VM. Names the Standby that keeps it up to date. No guest or pod may start to use it meanwhile.
-    /// </summary>
-    public const string Label = "colo.dev/standby";
-
     /// <summary>API group and version of the object.</summary>
     public string ApiVersion { get; init; } = ReplicatedVolume.GroupVersion;
 
@@ -27,9 +22,6 @@ public sealed record Standby
 
     /// <summary>Current state of the standby. The operator writes it.</summary>
     public StandbyStatus? Status { get; init; }
-
-    /// <summary>The name of the Standby that holds an object, or null.</summary>
-    public static string? HolderOf(ObjectMetadata metadata) => metadata.Labels?.GetValueOrDefault(Label);
 }
 
 public sealed record StandbySpec

@@ -46,6 +46,9 @@ public sealed record StandbyWorkload
     /// <summary>Time of the newest state that this cluster holds completely. A promotion loses at most the writes after it.</summary>
     public DateTimeOffset? AppliedTime { get; init; }
 
+    /// <summary>Time of the state with which it was promoted, while it belongs to this cluster.</summary>
+    public DateTimeOffset? PromotedTime { get; init; }
+
     /// <summary>Time of its newest complete backup in the target.</summary>
     public DateTimeOffset? BackupTime { get; init; }
 

@@ -30,7 +30,7 @@ public sealed record ProtectedVirtualMachine
 
     /// <summary>False if a user has stopped the VM, by its spec or in the guest, or if a standby holds it.</summary>
     [JsonIgnore]
-    public bool ShouldRun => Spec.Running && Status?.Record.PoweredOff != true && Standby.HolderOf(Metadata) is null;
+    public bool ShouldRun => Spec.Running && Status?.Record.PoweredOff != true && StandbyHold.Of(Metadata) is null;
 
     [JsonIgnore]
     public string MacSeed => Metadata.Annotations?.GetValueOrDefault(MacSeedAnnotation) ?? Metadata.Uid!;

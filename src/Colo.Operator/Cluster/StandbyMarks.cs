@@ -27,7 +27,7 @@ internal static class StandbyMarks
 
     private static readonly JsonParser Parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
 
-    public static string? Holder<T>(this Resource<T> resource) => resource.Metadata.Labels.Find(Standby.Label);
+    public static string? Holder<T>(this Resource<T> resource) => resource.Metadata.Labels.Find(StandbyHold.Label);
 
     /// <summary>A tenant can write the annotation, so it counts only below the volume's namespace.</summary>
     public static string Repository(this Resource<ReplicatedVolume> volume) =>

@@ -60,9 +60,9 @@ internal sealed class Clones(
     public Ended? YieldRoom(ProtectedVirtualMachine clone)
     {
         string? volume = cluster.Volumes.Select(one => one.Value)
-            .FirstOrDefault(one => Standby.HolderOf(one.Metadata) is not null
+            .FirstOrDefault(one => StandbyHold.Of(one.Metadata) is not null
                 && LackOfRoom(one)?.LastTransitionTime >= clone.Metadata.CreationTimestamp)?.Metadata.Name
-            ?? snapshots.All.Select(one => one.Value).FirstOrDefault(one => Standby.HolderOf(one.Metadata) is not null
+            ?? snapshots.All.Select(one => one.Value).FirstOrDefault(one => StandbyHold.Of(one.Metadata) is not null
                 && one.Status?.Conditions.Any(condition => condition.Reason == SnapshotRefusal.NoSpace) == true)?.Spec.Volume;
         return volume is null ? null : new(DrillReason.NoRoom, $"The clone was deleted, because the followed volume {volume} needs room.");
     }

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Operator.Backups;
+using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Standbys;
 
@@ -23,6 +24,9 @@ internal static class StandbyReport
             Reason = plan.Reason,
             Message = Printable.Of(plan.Message, MaxMessageLength),
             AppliedTime = state?.Time,
+            PromotedTime = unit.HasHeldPart
+                ? null
+                : BackupSet.In(unit.Present.Select(disk => StandbyMarks.StateOf(disk.Volume!)).OfType<StoredBackup>()).Max(set => (DateTimeOffset?)set.Time),
             BackupTime = unit.Sets[0].Time,
 
             // A later promotion means that the workload has run again.

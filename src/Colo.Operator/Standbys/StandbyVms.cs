@@ -100,7 +100,7 @@ internal sealed class StandbyVms(IKubernetes api, StandbySources sources, Cluste
         {
             Metadata = vm.Metadata with
             {
-                Labels = Merged(vm.Metadata.Labels, KeyValuePair.Create(Standby.Label, standby.Metadata.Name)),
+                Labels = Merged(vm.Metadata.Labels, KeyValuePair.Create(StandbyHold.Label, standby.Metadata.Name)),
                 Annotations = Merged(
                     vm.Metadata.Annotations,
                     vm.Spec.AllDisks.Where(disk => disk.Size is not null)

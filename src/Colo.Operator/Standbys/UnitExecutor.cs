@@ -57,7 +57,7 @@ internal sealed class UnitExecutor(
         }
     }
 
-    private static JsonObject Label(string? standby) => new() { [Standby.Label] = standby };
+    private static JsonObject Label(string? standby) => new() { [StandbyHold.Label] = standby };
 
     private static Task<Resource<T>> MarkAsync<T>(
         ResourceClient<T> client, Resource<T> seen, JsonObject labels, JsonObject annotations, CancellationToken token) => client.MergePatchAsync(
@@ -102,7 +102,7 @@ internal sealed class UnitExecutor(
             {
                 Dictionary<string, string> labels = new(wanted.Metadata.Labels ?? new Dictionary<string, string>(), StringComparer.Ordinal)
                 {
-                    [Standby.Label] = standby.Metadata.Name,
+                    [StandbyHold.Label] = standby.Metadata.Name,
                 };
                 wanted = wanted with { Metadata = wanted.Metadata with { Labels = labels }, Spec = wanted.Spec with { Size = size } };
                 await CreateAsync(volumes, wanted.Metadata, wanted, token);
@@ -144,7 +144,8 @@ internal sealed class UnitExecutor(
         await (unit.Vm is { } vm ? MarkAsync(vms.Client, vm, Label(standby.Metadata.Name), [], token) : Task.CompletedTask);
         foreach (Resource<ReplicatedVolume> volume in unit.Present.Where(disk => !disk.IsHeld && unit.IsCurrent(disk)).Select(disk => disk.Volume!))
         {
-            await MarkAsync(volumes, volume, Label(standby.Metadata.Name), new() { [StandbyMarks.DemotionAnnotation] = $"{volume.Round()}" }, token);
+            JsonObject marks = new() { [StandbyMarks.DemotionAnnotation] = $"{volume.Round()}", [StandbyMarks.StateAnnotation] = null };
+            await MarkAsync(volumes, volume, Label(standby.Metadata.Name), marks, token);
         }
     }
 

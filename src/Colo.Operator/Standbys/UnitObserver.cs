@@ -116,7 +116,7 @@ internal sealed class UnitObserver(
             : current.FirstOrDefault(disk => disk.Volume is not null && !IsOwn(disk) && !(ranHere && unit.IsDiskOfVm(disk))) is { } other
                 ? $"another {(unit.IsVm ? $"volume {other.Key}" : $"claim {unit.Key.Namespace}/{other.Name}")} exists here. {remedy}"
             : unit.Vm is { IsBeingDeleted: true } || current.Any(disk => disk.Volume is { IsBeingDeleted: true })
-                ? $"it is being deleted here. Delete its snapshots with the label {Standby.Label} too, and it is copied again"
+                ? $"it is being deleted here. Delete its snapshots with the label {StandbyHold.Label} too, and it is copied again"
             : null;
         if (message is null)
         {

@@ -34,7 +34,7 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
             : context.Request is not null && unit.HasFreePart ? Hold()
             : !unit.HasHeldPart && unit.Present.Any() ? Own()
             : unit.HasFreePart ? Blocked(new(
-                StandbyReason.PartlyHeld, $"only some of its objects have the label {Standby.Label}. Repeat the promotion or the demotion"))
+                StandbyReason.PartlyHeld, $"only some of its objects have the label {StandbyHold.Label}. Repeat the promotion or the demotion"))
             : Save() ?? Follow(Wanted()) with { IsDone = true };
         return unit.Lack is { } lack && plan.Phase is WorkloadPhase.Copying or WorkloadPhase.Following
             ? plan with { Phase = WorkloadPhase.Blocked, Reason = lack.Reason, Message = lack.Message }
@@ -227,7 +227,7 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
     {
         Metadata = snapshot.Metadata with
         {
-            Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [Standby.Label] = context.Standby.Metadata.Name },
+            Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [StandbyHold.Label] = context.Standby.Metadata.Name },
             Annotations = content is null
                 ? null
                 : new Dictionary<string, string>(StringComparer.Ordinal) { [StandbyMarks.StateAnnotation] = StandbyMarks.Format(content) },

@@ -269,6 +269,10 @@ spec:
                       description: Time of the newest state that this cluster holds completely. A promotion loses at most the writes after it.
                       type: string
                       format: date-time
+                    promotedTime:
+                      description: Time of the state with which it was promoted, while it belongs to this cluster.
+                      type: string
+                      format: date-time
                     backupTime:
                       description: Time of its newest complete backup in the target.
                       type: string

@@ -110,7 +110,7 @@ public sealed class StandbyCommandTests(StandbyServer kube) : IClassFixture<Stan
         await site.AnswerAsync(request, StandbyStep.Running, "applying a backup");
         await UntilPrintedAsync(command, "dr: Running: applying a backup");
         await site.ReportAsync(
-            site.Workload("erp", Active) with { BackupTime = erp.AppliedTime },
+            site.Workload("erp", Active) with { PromotedTime = erp.AppliedTime },
             site.Workload("off", Active) with { BackupTime = DateTimeOffset.UtcNow }, site.Workload("left", Copying));
         await site.PatchAsync(Vms, "erp/status", "'status': {'observedGeneration': 1, 'message': 'pulling the image'}");
         await site.AnswerAsync(request, StandbyStep.Done, "2 are promoted");
@@ -123,7 +123,7 @@ public sealed class StandbyCommandTests(StandbyServer kube) : IClassFixture<Stan
 
         request.ShouldMatch("^promote [^ ]+ as-is skip-unready force$");
         (await command.WaitAsync()).EnsureSuccess().ShouldMatch(
-            "(?s)vm/erp +Following +[0-9]+d.*is done. 2 are promoted.*erp +Active +1970-01-01 00:00:00Z\n.*off +Active +1970.*Z or later");
+            "(?s)vm/erp +Following +[0-9]+d.*is done. 2 are promoted.*erp +Active +1970-01-01 00:00:00Z\n.*off +Active +-");
         (await site.Admin.RunAsync("standby", "promote", "--as-is", "--skip-unready", "--force", "--yes", "--wait=false")).EnsureSuccess();
         (await site.RequestAsync()).ShouldNotBe(request, "a workload that was left out may be ready now");
     }
@@ -212,7 +212,7 @@ public sealed class StandbyCommandTests(StandbyServer kube) : IClassFixture<Stan
     [Fact]
     public async Task A_held_VM_is_not_started_and_no_view_shows_it_or_its_volume_as_usable()
     {
-        const string Notice = "The Standby dr keeps it as a copy", Label = $"'metadata': {{'labels': {{'{Standby.Label}': 'dr'}} }}";
+        const string Notice = "The Standby dr keeps it as a copy", Label = $"'metadata': {{'labels': {{'{StandbyHold.Label}': 'dr'}} }}";
         StandbySite site = await kube.NewSiteAsync();
         await site.AddVmAsync("erp", runs: false);
         JsonObject filling = ColoCluster.Protected(), superseded = ColoCluster.Protected();

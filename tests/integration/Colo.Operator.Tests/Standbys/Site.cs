@@ -40,7 +40,7 @@ internal sealed class Site : IAsyncDisposable
         await site.StartBackupAsync("the-password-of-the-test");
         await server.Admin.OutputAsync("apply", "--server-side", "--force-conflicts", "-k", Path.Combine(Built.Repository, "crds"));
         await site.Cluster.InstallAsync(
-            ["rbac-operator.yaml", "rbac-vm.yaml", "rbac-csi.yaml", "standby-policy.yaml"],
+            ["rbac-operator.yaml", "rbac-vm.yaml", "rbac-csi.yaml", "vm-services.yaml", "standby-policy.yaml"],
             "--set", "vm.enabled=true", "--set", "backup.targets.nas.bucket=bucket,backup.targets.nas.secret=s");
         site.controllers = bindsClaims ? await server.StartControllersAsync("persistentvolume-binder-controller") : null;
         foreach (string letter in (string[])["a", "b"])

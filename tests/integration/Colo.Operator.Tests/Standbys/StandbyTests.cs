@@ -19,12 +19,13 @@ public sealed class StandbyTests : TwoSiteTest
 
         // The promotion finds the second backup by itself. The third write is in none.
         await First.GuestAsync("write -P 2 1M 64k");
-        await First.BackUpAsync();
+        DateTimeOffset taken = (await First.BackUpAsync())[0].Time!.Value;
         await First.GuestAsync("write -P 3 2M 64k");
         await First.StopOperatorAsync();
         await Second.DoAsync("promote");
+        (await Second.StatusAsync(_ => true)).Workloads[0].PromotedTime!.Value.ToUnixTimeSeconds().ShouldBe(taken.ToUnixTimeSeconds());
         await ShouldHoldAsync(Second, (0, 1), (1, 2), (2, 1));
-        (await Second.VmAsync(vm => Standby.HolderOf(vm.Metadata) is null)).MacSeed.ShouldBe((await First.VmAsync(_ => true)).MacSeed);
+        (await Second.VmAsync(vm => StandbyHold.Of(vm.Metadata) is null)).MacSeed.ShouldBe((await First.VmAsync(_ => true)).MacSeed);
 
         await Second.GuestAsync("write -P 4 3M 64k");
         SnapshotStatus[] continued = await Second.BackUpAsync();
@@ -51,7 +52,7 @@ public sealed class StandbyTests : TwoSiteTest
         (await First.CaughtUpAsync()).Workloads[0].HandedOver.ShouldBe(true);
         await First.DoAsync("promote");
         await ShouldHoldAsync(First, (0, 5), (1, 2), (2, 1), (3, 4));
-        (await First.VmAsync(vm => Standby.HolderOf(vm.Metadata) is null)).Spec.Networks[0].Bridge.ShouldBe("br0");
+        (await First.VmAsync(vm => StandbyHold.Of(vm.Metadata) is null)).Spec.Networks[0].Bridge.ShouldBe("br0");
         await First.BackUpAsync();
 
         string saved = (await First.Snapshots.NamesAsync()).Single(name => name.StartsWith("shop-data.before-standby", StringComparison.Ordinal));
@@ -156,7 +157,7 @@ public sealed class StandbyTests : TwoSiteTest
         await (answers.Any(answer => answer.Step == StandbyStep.Done) ? Task.CompletedTask : rivals[0].DoAsync("promote"));
         Site loser = answers[1].Step == StandbyStep.Done ? rivals[0] : rivals[1];
         (await loser.AskAsync("promote")).Message.ShouldContain("another cluster has taken it over");
-        Standby.HolderOf((await loser.VmAsync(_ => true)).Metadata).ShouldBe(Site.Name);
+        StandbyHold.Of((await loser.VmAsync(_ => true)).Metadata).ShouldBe(Site.Name);
         FilesInTarget().Count(file => file.Contains("/promotions/", StringComparison.Ordinal)).ShouldBe(2, "one note for each disk");
     }
 
