@@ -5,6 +5,7 @@ using Colo.Testing.Kube;
 namespace Colo.Operator.Tests.Drills;
 
 /// <summary>A standby needs the provisioner, so these tests have their own API server.</summary>
+[Trait("Run", "rare")]
 public sealed class ClaimDrillTests(KubeApiServerFixture kube) : DrillClusterTest(kube), IClassFixture<KubeApiServerFixture>
 {
     [Fact(NeedsRoot = true)]
