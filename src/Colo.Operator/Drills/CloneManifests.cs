@@ -49,14 +49,13 @@ internal sealed class CloneManifests(ObjectMetadata standby, string drillId)
         };
     }
 
-    /// <summary>It has one copy, which takes half the room.</summary>
+    /// <summary>It has two copies, because a VM boots from no other volume.</summary>
     public ReplicatedVolume VolumeFrom(VmDiskSpec disk, ReplicatedVolumeSnapshot snapshot, ReplicatedVolumeSpec original) => new()
     {
         Metadata = MetadataOf(VolumeNameOf(disk), DrillMarks.SourceNamespaceAnnotation, snapshot.Metadata.Namespace),
         Spec = new()
         {
             Size = snapshot.Status?.Size ?? original.Size,
-            Replicas = 1,
             StoragePool = original.StoragePool,
             Placement = new() { NodeSelector = original.Placement.NodeSelector },
             Verify = new() { Interval = Duration.FromSeconds(0) },
