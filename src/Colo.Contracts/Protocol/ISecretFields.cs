@@ -35,6 +35,8 @@ internal interface ISecretFields : ICustomDiagnosticMessage
     }
 }
 
+public sealed partial class BootReport : ISecretFields;
+
 public sealed partial class FillAccess : ISecretFields;
 
 public sealed partial class FillRequest : ISecretFields;

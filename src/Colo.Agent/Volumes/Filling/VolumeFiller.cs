@@ -108,7 +108,9 @@ public sealed class VolumeFiller(
     private Task CopyAsync(FillablePrimary primary, FillTarget target, FillRequest request, CancellationToken token) =>
         primary.IsInUse && request.RevertTo.Length > 0
             ? throw FillException.Waiting("A guest is still connected. Stop it, and the revert starts.")
-        : request.RevertTo.Length > 0 ? SnapshotFills.RevertAsync(primary.Served, target, request.RevertTo, clients, token)
+        : request.RevertTo.Length > 0 && target.Access?.Snapshot is { } backup
+            ? SnapshotFills.ApplyAsync(primary.Served, target, request.RevertTo, backup, clients, token)
+        : request.RevertTo.Length > 0 ? SnapshotFills.RevertAsync(primary.Served, target, request.RevertTo, token)
         : request.Access?.Snapshot is not null ? SnapshotFills.RestoreAsync(target, clients, token)
         : request.SourceUid.Length > 0 ? CopyVolumeAsync(primary.Served.Spec, target, request, token)
         : request.Nbd.Length > 0 ? CopyExportAsync(target, request.Nbd, token)

@@ -22,23 +22,38 @@ internal static class SnapshotFills
             : FillException.Waiting($"The restore waits for the snapshot's other copy, because {server} cannot read {lost.Name()}.");
     }
 
-    /// <summary>
-    /// Writes the grains that have changed since a snapshot of the volume itself. If the fill has the location of a backup, they come from
-    /// there, together with those in which the backup differs from the snapshot.
-    /// </summary>
-    public static async Task RevertAsync(ServedPrimary primary, FillTarget target, string id, PeerClients clients, CancellationToken token)
+    /// <summary>Writes the grains that have changed since a snapshot of the volume itself. A second attempt finds the rest.</summary>
+    public static Task RevertAsync(ServedPrimary primary, FillTarget target, string id, CancellationToken token) =>
+        WithSnapshotAsync(primary, id, async disk =>
+        {
+            await using IBlockDevice source = await disk.OpenSnapshotAsync(id);
+            await target.OverwriteAsync(source, await disk.ChangesAsync(id, otherId: null), token);
+        });
+
+    /// <summary>Reads the same grains from a backup instead, and also those in which the backup differs from the snapshot.</summary>
+    public static Task ApplyAsync(
+        ServedPrimary primary, FillTarget target, string id, SnapshotLocation backup, PeerClients clients, CancellationToken token) =>
+        WithSnapshotAsync(primary, id, async disk =>
+        {
+            DirtyBitmap ranges = await disk.ChangesAsync(id, otherId: null);
+            await using (IBlockDevice differences = await OpenAsync(backup, clients, token, changesSince: id))
+            {
+                target.RequireFits(differences.LengthBytes);
+                await AddDataAsync(differences, ranges);
+            }
+
+            await using IBlockDevice source = await OpenAsync(backup, clients, token);
+            await target.ApplyAsync(source, ranges, VolumeFill.IdOf(backup.Id), token);
+        });
+
+    public static string Name(this IEnumerable<BlockRange> ranges) =>
+        UnreadableBlocks.Name(BlockRange.Join(ranges).Select(range => (range.Offset, range.Length)));
+
+    private static async Task WithSnapshotAsync(ServedPrimary primary, string id, Func<LayeredDisk, Task> copy)
     {
         try
         {
-            LayeredDisk disk = primary.Snapshots ?? throw FillException.Waiting("The primary has no snapshots.");
-            if (target.Access?.Snapshot is { } backup)
-            {
-                await ApplyAsync(backup, target, id, await disk.ChangesAsync(id, otherId: null), clients, token);
-                return;
-            }
-
-            await using IBlockDevice source = await disk.OpenSnapshotAsync(id);
-            await target.OverwriteAsync(source, await disk.ChangesAsync(id, otherId: null), token);
+            await copy(primary.Snapshots ?? throw FillException.Waiting("The primary has no snapshots."));
         }
         catch (VolumeFaultException e) when (e.Kind == VolumeFaultKind.NotFound)
         {
@@ -46,31 +61,17 @@ internal static class SnapshotFills
         }
     }
 
-    public static string Name(this IEnumerable<BlockRange> ranges) =>
-        UnreadableBlocks.Name(BlockRange.Join(ranges).Select(range => (range.Offset, range.Length)));
-
-    private static async Task ApplyAsync(
-        SnapshotLocation backup, FillTarget target, string id, DirtyBitmap ranges, PeerClients clients, CancellationToken token)
+    private static async Task AddDataAsync(IBlockDevice device, DirtyBitmap ranges)
     {
-        await using (IBlockDevice changes = await OpenAsync(backup, clients, token, changesSince: id))
+        for (long at = 0; at < device.LengthBytes;)
         {
-            target.RequireFits(changes.LengthBytes);
             List<BlockExtent> extents = [];
-            for (long at = 0; at < changes.LengthBytes; at = extents[^1].Range.End)
-            {
-                extents.Clear();
-                if (await changes.GetExtentsAsync(new(at, Math.Min(FillTarget.QueryBytes, changes.LengthBytes - at)), extents) != BlockStatus.Ok
-                    || extents.Count == 0)
-                {
-                    throw FillException.Waiting("The list of the backup's differences cannot be read, which is retried.");
-                }
-
-                extents.FindAll(extent => !extent.Kind.HasFlag(ExtentKind.Hole)).ForEach(extent => ranges.Set(extent.Range));
-            }
+            BlockStatus status = await device.GetExtentsAsync(new(at, Math.Min(FillTarget.QueryBytes, device.LengthBytes - at)), extents);
+            at = status == BlockStatus.Ok && extents is [.., var last]
+                ? last.Range.End
+                : throw FillException.Waiting("The list of the backup's differences cannot be read, which is retried.");
+            extents.FindAll(extent => !extent.Kind.HasFlag(ExtentKind.Hole)).ForEach(extent => ranges.Set(extent.Range));
         }
-
-        await using IBlockDevice source = await OpenAsync(backup, clients, token);
-        await target.ApplyAsync(source, ranges, VolumeFill.IdOf(backup.Id), token);
     }
 
     private static async Task<IBlockDevice> OpenAsync(
