@@ -38,7 +38,7 @@ ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
 PARTS ?= rare ui-test large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
-	vm migration kvm vlan hardware iso memory stages powercut fuzz chaos pauses deaths lossy load \
+	vm migration kvm vlan hardware iso memory stages powercut fuzz chaos standby pauses deaths lossy load \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net11.0/Colo.Simulation
@@ -243,6 +243,12 @@ chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net11.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
 	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net11.0/Colo.EndToEnd.Tests \
 		-noColor -noLogo -class '*SigkillRoundsTests'
+
+.PHONY: standby
+standby: deps build ## Kill at 50 random steps while a standby applies backups and is promoted
+	@eng/kube.sh >/dev/null
+	@COLO_KILL_ROUNDS=50 COLO_SEED=$(SEED) COLO_SECONDS_PER_TEST=3000 \
+		tests/integration/Colo.Operator.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Operator.Tests -noColor -noLogo -class '*StandbyKillTests'
 
 .PHONY: pauses deaths lossy load
 pauses: deps build ## Measure the pause when a node dies with its etcd member and API server (root)

@@ -11,7 +11,7 @@ public sealed class StandbyKillTests : TwoSiteTest
 
     protected override bool HasAgentProcesses => true;
 
-    [Fact, Trait("Run", "faults")]
+    [Fact, Trait("Run", "rare")]
     public async Task Kills_at_random_steps_of_applying_and_promoting_leave_all_disks_at_one_time()
     {
         int kills = int.Parse(Environment.GetEnvironmentVariable("COLO_KILL_ROUNDS") ?? "4", CultureInfo.InvariantCulture);

@@ -44,7 +44,9 @@ internal static class StatusPages
             """)
         .List("reason", "VmStatusReason")
         .Add("## The condition Ready of a schedule", "[Schedule snapshots](../tasks/schedule-snapshots.md#check-it) names the remedies.")
-        .List("reason", "ScheduleReason");
+        .List("reason", "ScheduleReason")
+        .Add("## A Standby", "[A standby site](../standby.md#set-it-up) names the remedies.")
+        .List("phase", "WorkloadPhase").List("reason", "StandbyReason");
 
     private static Page List(this Page page, string what, string type) =>
         page.Table([what, "meaning"], ProductSource.ConstantsOf(type).Select(c => new[] { Page.Code(c.Value), Page.Prose(c.Summary) }));
