@@ -66,7 +66,7 @@ spec:
         || (variables.before.recordFill.state != 'Complete' && variables.after.recordFill.state in ['Pending', 'Copied']
         && variables.after.recordFill.source == variables.before.recordFill.source
         && variables.after.recordFill.sourceUid == variables.before.recordFill.sourceUid
-        && ['round', 'revert'].all(f, f in variables.before.recordFill
+        && ['round', 'revert', 'backup'].all(f, f in variables.before.recordFill
         ? f in variables.after.recordFill && variables.after.recordFill[f] == variables.before.recordFill[f] : !(f in variables.after.recordFill))
         && size(variables.after.recordFill.version) <= 32))
       reason: Forbidden

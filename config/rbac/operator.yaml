@@ -26,6 +26,12 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumesnapshots/status]
     verbs: [patch]
+  - apiGroups: [colo.dev]
+    resources: [standbys]
+    verbs: [get, list, watch]
+  - apiGroups: [colo.dev]
+    resources: [standbys/status]
+    verbs: [patch]
   # A backup stays if its snapshot is deleted with a namespace or a CRD.
   - apiGroups: [""]
     resources: [namespaces]

@@ -7,12 +7,12 @@ import { filesIn, manual } from "./paths.ts";
 const sections: Record<string, string[]> = {
     "Get started": ["quickstart", "vms/quickstart", "local", "concepts", "guarantees", "failover", "comparison", "faq"],
     "Plan and install": ["install", "two-servers", "clusters", "sizing", "performance", "security", "quotas", "upgrade"],
-    Volumes: ["claims", "snapshots", "backups", "filling", "nbd", "kubevirt", "replication-network"],
+    Volumes: ["claims", "snapshots", "backups", "standby", "filling", "nbd", "kubevirt", "replication-network"],
     "Virtual machines": ["vms", "vms/"],
     Tasks: ["tasks/index", "tasks/"],
     "On call": ["ui", "troubleshooting", "doctor", "monitoring"],
     Runbooks: ["runbooks/index", "runbooks/"],
-    Reference: ["api", "api-vm", "api-snapshot", "reference/commands", "reference/helm-values", "reference/flags", "reference/"],
+    Reference: ["api", "api-vm", "api-snapshot", "api-standby", "reference/commands", "reference/helm-values", "reference/flags", "reference/"],
 };
 
 export function sidebar(): DefaultTheme.SidebarItem[] {

@@ -74,11 +74,13 @@ internal sealed class PromotionNotes(IObjectStore store, Repositories repositori
         if (own.IsSupersededBy(noted))
         {
             throw new BackupException(
-                FailureReason.PromotedElsewhere, "another cluster has taken over this volume. See 'When the former site returns' in the manual");
+                FailureReason.PromotedElsewhere,
+                "another cluster has taken over this volume. See 'When the former site returns' in the manual");
         }
     }
 
-    private static string PathOf(Repository repository, Promotion promotion) => $"{repository.Path}/{Folder}/{NameOf(repository, promotion)}";
+    private static string PathOf(Repository repository, Promotion promotion) =>
+        $"{repository.Path}/{Folder}/{NameOf(repository, promotion)}";
 
     /// <summary>The decrypted config has a random ID of 256 bits, and never changes.</summary>
     private static string NameOf(Repository repository, Promotion promotion)

@@ -165,7 +165,8 @@ internal sealed class BackupApi(
         try
         {
             await (withdraw == Promotion.None ? Task.CompletedTask : promotions.WithdrawAsync(path, withdraw, token));
-            Promotion[] noted = await (take == Promotion.None ? promotions.ListAsync(path, token) : promotions.TakeAsync(path, take, token));
+            Promotion[] noted =
+                await (take == Promotion.None ? promotions.ListAsync(path, token) : promotions.TakeAsync(path, take, token));
             return new() { Promotions = string.Join(',', noted.AsEnumerable()) };
         }
         catch (BackupException e)

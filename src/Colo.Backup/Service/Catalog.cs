@@ -69,7 +69,8 @@ internal sealed class Catalog(
             IEnumerable<StoredFile> all = await repository.ListAsync(Repository.Snapshots, token);
             List<BackupFile> backups = await files.ReadAsync(
                 repository,
-                request.Follows ? all.Where(f => !deleted.ContainsKey(f.Name)).OrderByDescending(f => f.Written).Take(FollowedBackups) : all,
+                request.Follows
+                    ? all.Where(f => !deleted.ContainsKey(f.Name)).OrderByDescending(f => f.Written).Take(FollowedBackups) : all,
                 (_, e) => damage = e,
                 token);
             int foreign = backups.RemoveAll(backup => !backup.Stored.BelongsTo(request.Namespace));

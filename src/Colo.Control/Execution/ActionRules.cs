@@ -110,7 +110,8 @@ internal static class ActionRules
                 Assert(
                     revert.Round.Backup is null
                         ? revert.Backup is null
-                        : input.SourceSnapshot is { } source && source.Round == revert.Round.Round && source.IsUnneeded == revert.Backup is null,
+                        : input.SourceSnapshot is { } source && source.Round == revert.Round.Round
+                            && source.IsUnneeded == revert.Backup is null,
                     "a round ends with the content that the record names");
                 break;
         }

@@ -144,7 +144,8 @@ public static class ConsumerPlanner
             List<VolumeConsumer> others = [.. kept.Where(c => !IsLost(input, c, LostOtherwise))];
             if (pod.HasPod != true || input.SiteHold is not null)
             {
-                waiting.Add(new() { Node = request.Node, Message = $"{request.Node} may not use the volume: {input.SiteHold ?? pod.Reason}" });
+                string reason = input.SiteHold ?? pod.Reason;
+                waiting.Add(new() { Node = request.Node, Message = $"{request.Node} may not use the volume: {reason}" });
             }
             else if (!Fits(others, access))
             {

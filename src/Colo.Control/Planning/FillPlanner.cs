@@ -101,7 +101,8 @@ internal static class FillPlanner
 
         if (fill.Backup is not null && input.SourceSnapshot is not { IsUnneeded: true })
         {
-            return input.SourceSnapshot?.SecretFor(primary.Node) is { } backup && ReportOf(input, primary)?.AccessVersion != backup.Access.Version
+            return input.SourceSnapshot?.SecretFor(primary.Node) is { } backup
+                && ReportOf(input, primary)?.AccessVersion != backup.Access.Version
                 ? [new VolumeAction.Revert(primary.Node, record.Term, fill, backup)]
                 : [];
         }

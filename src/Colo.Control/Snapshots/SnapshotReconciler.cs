@@ -88,7 +88,8 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     /// </summary>
     /// <param name="checksOnly">Only throws if the revert would be refused now.</param>
     /// <exception cref="SnapshotException">The volume is in use, or a copy lacks the snapshot.</exception>
-    public Task BeginRevertAsync(string id, bool checksOnly, CancellationToken token) => BeginRoundAsync(id, backup: null, checksOnly, token);
+    public Task BeginRevertAsync(string id, bool checksOnly, CancellationToken token) =>
+        BeginRoundAsync(id, backup: null, checksOnly, token);
 
     /// <summary>Like a revert, but the volume gets the content of a backup. Only its differences from the snapshot are read.</summary>
     public Task BeginApplyAsync(string id, string backup, CancellationToken token) => BeginRoundAsync(id, backup, checksOnly: false, token);
@@ -112,7 +113,8 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
         }
 
         long round = (record.Fill?.Round ?? 0) + 1;
-        VolumeRecord next = record with { Fill = backup is null ? VolumeFill.Reverting(id, round) : VolumeFill.Applying(backup, id, round) };
+        VolumeRecord next =
+            record with { Fill = backup is null ? VolumeFill.Reverting(id, round) : VolumeFill.Applying(backup, id, round) };
         if (!checksOnly && !(await UseRecordAsync(records.TryReplaceAsync(record, next, token))).Done)
         {
             throw new SnapshotException(SnapshotRefusal.RecordChanged, "the volume's record has changed. Try again");

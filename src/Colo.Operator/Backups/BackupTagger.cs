@@ -25,7 +25,8 @@ internal sealed class BackupTagger(OperatorOptions options, StorageWatch? storag
             Consistency = Tag(snapshot.Metadata.Annotation(ReplicatedVolumeSnapshot.ConsistencyAnnotation)),
             VmLabels = LabelsTag(LabelsIn(vmDefinition)),
             Promotion = $"{volume.Promotion()}",
-            HandedOver = volume.Holder() is not null && snapshot.Metadata.Annotation(StandbyMarks.HandOverAnnotation) is not null ? "true" : "",
+            HandedOver = volume.Holder() is not null && snapshot.Metadata.Annotation(StandbyMarks.HandOverAnnotation) is not null
+                ? "true" : "",
         };
 
         // A tenant could name any claim, and an import would then offer the tenant's data in that claim's namespace.

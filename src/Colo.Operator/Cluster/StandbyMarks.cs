@@ -5,7 +5,9 @@ using Google.Protobuf;
 
 namespace Colo.Operator.Cluster;
 
-/// <summary>What a standby stores on volumes and snapshots. It keeps nothing elsewhere that it needs, so its object may be deleted.</summary>
+/// <summary>
+/// What a standby stores on volumes and snapshots. It keeps nothing elsewhere that it needs, so its object may be deleted.
+/// </summary>
 internal static class StandbyMarks
 {
     /// <summary>Annotation on a volume. The repository of another cluster's volume, whose backups this one continues.</summary>

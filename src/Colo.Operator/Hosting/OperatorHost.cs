@@ -285,7 +285,8 @@ public static class OperatorHost
 
     private static void AddSnapshotting(this IServiceCollection services, OperatorOptions options)
     {
-        services.AddSingleton<ServedTypes>().AddSingleton<RestoreSources>().AddSingleton(new ScheduleMetrics(Prometheus.Metrics.DefaultRegistry));
+        services.AddSingleton<ServedTypes>().AddSingleton<RestoreSources>()
+            .AddSingleton(new ScheduleMetrics(Prometheus.Metrics.DefaultRegistry));
         if (options.Csi)
         {
             services.AddSingleton<DriverSnapshots>();

@@ -53,9 +53,8 @@ internal sealed class BackupSet
         let workload = WorkloadKey.Of(backup)
         where workload is not null
         let tags = backup.Tags
-        group backup by (
-            workload.Value.Namespace, tags.Vm, Name: tags.Group.Length > 0 ? tags.Group : backup.Reference, backup.Snapshot.TimeUnixMilliseconds)
-        into all
+        let name = tags.Group.Length > 0 ? tags.Group : backup.Reference
+        group backup by (workload.Value.Namespace, tags.Vm, name, backup.Snapshot.TimeUnixMilliseconds) into all
         let members = all.DistinctBy(DiskOf, StringComparer.Ordinal).ToArray()
         where members.All(member => (member.Tags.GroupSize is [_, ..] size ? size : "1") == $"{members.Length}")
         select new BackupSet(members);

@@ -52,7 +52,10 @@ internal sealed class OutageLease(IKubernetes api, OperatorOptions options, Time
                 ["name"] = Name,
                 ["annotations"] = found is null ? [] : new JsonObject { [UncheckedAnnotation] = isUnchecked ? "true" : null },
             },
-            ["spec"] = new JsonObject { ["renewTime"] = now.UtcDateTime.ToString("yyyy-MM-ddTHH:mm:ss.ffffffZ", CultureInfo.InvariantCulture) },
+            ["spec"] = new JsonObject
+            {
+                ["renewTime"] = now.UtcDateTime.ToString("yyyy-MM-ddTHH:mm:ss.ffffffZ", CultureInfo.InvariantCulture),
+            },
         };
         await (found is null ? leases.CreateAsync(key.Namespace, lease, token) : leases.PatchIfUnchangedAsync(found, lease, null, token));
         last = new(now, !isUnchecked ? null : hasGap ? time.GetTimestamp() : UncheckedSince ?? time.GetTimestamp());

@@ -22,7 +22,9 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
             ? $"{StandbyRequest.Annotation} must be promote or demote, a space, and the present time in RFC 3339"
             : (now - request.Time).Duration() > Lifetime ? $"it has expired: it was made at {request.Time:u}, and it is {now:u} now"
             : null;
-        return new() { Request = text, Step = fault is null ? StandbyStep.Checking : StandbyStep.Refused, Message = fault ?? "the target is being read" };
+        return fault is null
+            ? new() { Request = text, Step = StandbyStep.Checking, Message = "the target is being read" }
+            : new() { Request = text, Step = StandbyStep.Refused, Message = fault };
     }
 
     public async Task<StandbyAnswer> CheckAsync(
@@ -37,18 +39,20 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
 
         if (session.AwaitedListing() is { } fault && !mayIgnoreTarget)
         {
-            return Refused(fault + (request.Promotes ? ". With --force, the other cluster learns of the promotion only when the target is back" : ""));
+            return Refused(
+                fault + (request.Promotes ? ". With --force, the other cluster learns of the promotion only when the target is back" : ""));
         }
 
         if (!request.Promotes)
         {
             Unit[] own = [.. units.Where(unit => unit.Conflict is null && unit.Present.Any(disk => disk.Volume!.HasOwnContent()))];
-            return own.Length == 0 ? Refused("no selected VM or claim belongs to this cluster") : Running(own.ToDictionary(unit => unit, _ => Promotion.None));
+            return own.Length == 0
+                ? Refused("no selected VM or claim belongs to this cluster") : Running(own.ToDictionary(unit => unit, _ => Promotion.None));
         }
 
         Dictionary<Unit, Promotion> terms = [];
         List<string> unready = [];
-        foreach (Unit unit in units.Where(unit => unit is { Conflict: not null } or { HasFreePart: false } or { HasHeldPart: true } or { IsSuperseded: true }))
+        foreach (Unit unit in units.Where(one => one is not { Conflict: null, HasFreePart: true, HasHeldPart: false, IsSuperseded: false }))
         {
             (Promotion promotion, string? obstacle) = Choose(standby, unit, request);
             if (obstacle is null)
@@ -75,7 +79,8 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
         {
             Step = StandbyStep.Running,
             Message = "it has been accepted",
-            Workloads = chosen.SelectMany(one => one.Key.Workloads, (one, key) => KeyValuePair.Create($"{key}", $"{one.Value}")).ToDictionary(),
+            Workloads = chosen.SelectMany(one => one.Key.Workloads, (one, key) => KeyValuePair.Create($"{key}", $"{one.Value}"))
+                .ToDictionary(),
         };
     }
 
@@ -83,17 +88,22 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
     {
         UnitPlanner planner = new(unit, new(standby));
         Promotion[] noted = [.. RepositoriesOf(unit).SelectMany(unit.Notes)];
-        long term = planner.TermOfContent() + 1, rival = noted.Where(one => one.Site != standby.Metadata.Uid).Select(one => one.Term).DefaultIfEmpty().Max();
-        Promotion promotion = new(Math.Max(Math.Max(term, rival + 1), noted.Select(one => one.Term).DefaultIfEmpty().Max()), standby.Metadata.Uid!);
+        long term = planner.TermOfContent() + 1;
+        long rival = noted.Where(one => one.Site != standby.Metadata.Uid).Select(one => one.Term).DefaultIfEmpty().Max();
+        Promotion promotion =
+            new(Math.Max(Math.Max(term, rival + 1), noted.Select(one => one.Term).DefaultIfEmpty().Max()), standby.Metadata.Uid!);
         return (promotion, planner.ObstacleToPromotion()
-            ?? (rival >= term && !request.IsForced ? "another cluster has taken it over, and may be running it. Use --force only if that one is gone" : null));
+            ?? (rival >= term && !request.IsForced
+                ? "another cluster has taken it over, and may be running it. Use --force only if that one is gone" : null));
     }
 
-    private static IEnumerable<string> RepositoriesOf(Unit unit) => unit.Sets[0].Repositories().Union(unit.Applied?.Repositories() ?? [], StringComparer.Ordinal);
+    private static IEnumerable<string> RepositoriesOf(Unit unit) =>
+        unit.Sets[0].Repositories().Union(unit.Applied?.Repositories() ?? [], StringComparer.Ordinal);
 
     /// <summary>Two clusters meet at their first common repository, because both go through them in one order.</summary>
     /// <returns>Why the promotion must not go on. It has then withdrawn the notes that it has written.</returns>
-    private static async Task<string?> NoteAsync(BackupConnection target, Dictionary<Unit, Promotion> terms, bool isForced, CancellationToken token)
+    private static async Task<string?> NoteAsync(
+        BackupConnection target, Dictionary<Unit, Promotion> terms, bool isForced, CancellationToken token)
     {
         List<PromoteBackupRequest> written = [];
         foreach ((string repository, Unit unit) in terms.Keys.SelectMany(RepositoriesOf, (unit, repository) => (repository, unit))

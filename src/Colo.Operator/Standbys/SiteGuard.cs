@@ -76,7 +76,8 @@ internal sealed class SiteGuard(
         foreach (((ObjectKey Volume, string Target) place, Resource<ReplicatedVolume> volume) in wanted)
         {
             Look look = looks.GetOrAdd(place, _ => new(volume.Repository()));
-            if (look.Running.IsCompleted && (!IsChecked(place) || look.BegunAt is not { } begun || time.GetElapsedTime(begun) > LookInterval))
+            if (look.Running.IsCompleted
+                && (!IsChecked(place) || look.BegunAt is not { } begun || time.GetElapsedTime(begun) > LookInterval))
             {
                 look.Running = LookAsync(look, targets.Find(place.Target)!, place.Volume, token);
             }
@@ -90,7 +91,8 @@ internal sealed class SiteGuard(
     {
         if (volume.Holder() is { } standby)
         {
-            return Condition("False", ConditionReason.Standby, $"the volume {volume.Key.Name} waits until the Standby {standby} is promoted");
+            return Condition(
+                "False", ConditionReason.Standby, $"the volume {volume.Key.Name} waits until the Standby {standby} is promoted");
         }
 
         if (targets.All.Count == 0 || volume.Metadata.Annotation(IgnoreAnnotation) == "true")
@@ -154,7 +156,8 @@ internal sealed class SiteGuard(
     private void Show(IEnumerable<Resource<ReplicatedVolume>> guarded)
     {
         Dictionary<ObjectKey, VolumeCondition> held =
-            guarded.Select(volume => (volume.Key, Hold: Judge(volume))).Where(one => one.Hold is not null).ToDictionary(one => one.Key, one => one.Hold!);
+            guarded.Select(volume => (volume.Key, Hold: Judge(volume))).Where(one => one.Hold is not null)
+                .ToDictionary(one => one.Key, one => one.Hold!);
         foreach (ObjectKey key in held.Keys.Union(shown.Keys).Where(key => held.GetValueOrDefault(key) != shown.GetValueOrDefault(key)))
         {
             superseded.Show(key, held.TryGetValue(key, out VolumeCondition? hold) ? [([hold.Reason], 1)] : []);

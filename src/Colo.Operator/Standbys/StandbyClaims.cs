@@ -38,14 +38,16 @@ internal sealed class StandbyClaims(IKubernetes api, StorageWatch storage, Opera
         }
 
         return persistent is null ? ClassOf(spec, backup).Lack
-            : claim is null ? new(StandbyReason.NameTaken, $"the PersistentVolume {volume.Name} has lost its claim. Bind it again, or delete it")
+            : claim is null
+                ? new(StandbyReason.NameTaken, $"the PersistentVolume {volume.Name} has lost its claim. Bind it again, or delete it")
             : persistent.Filesystem() != SnapshotOriginOf(backup).Filesystem
                 ? new(StandbyReason.NameTaken, $"the claim {key} has another filesystem here than in its backup. Delete it")
             : null;
     }
 
     /// <returns>Null if <see cref="LackOf"/> reports the class.</returns>
-    public ReplicatedVolume? NewVolume(StandbySpec spec, StoredBackup backup, ObjectKey volume) => ClassOf(spec, backup).Spec is not { } settings
+    public ReplicatedVolume? NewVolume(StandbySpec spec, StoredBackup backup, ObjectKey volume) =>
+        ClassOf(spec, backup).Spec is not { } settings
         ? null
         : new()
         {
@@ -58,7 +60,8 @@ internal sealed class StandbyClaims(IKubernetes api, StorageWatch storage, Opera
     /// <returns>Why it is not bound, or null.</returns>
     public async Task<Finding?> BindAsync(StandbySpec spec, Resource<ReplicatedVolume> volume, CancellationToken token)
     {
-        if (StandbyMarks.StateOf(volume) is not { } backup || storage.PersistentVolumes.Any(one => one.Value.VolumeName() == volume.Key.Name))
+        if (StandbyMarks.StateOf(volume) is not { } backup
+            || storage.PersistentVolumes.Any(one => one.Value.VolumeName() == volume.Key.Name))
         {
             return null;
         }
@@ -94,7 +97,8 @@ internal sealed class StandbyClaims(IKubernetes api, StorageWatch storage, Opera
 
     private static SnapshotOrigin SnapshotOriginOf(StoredBackup backup) => backup.Tags is var tags && tags.VolumeMode == "Block"
         ? new("Block", null, tags.StorageClass, AccessModesOf(tags), tags.ClaimLabels)
-        : new("Filesystem", StorageResources.FilesystemOrDefault(tags.Filesystem), tags.StorageClass, AccessModesOf(tags), tags.ClaimLabels);
+        : new("Filesystem", StorageResources.FilesystemOrDefault(tags.Filesystem), tags.StorageClass, AccessModesOf(tags),
+            tags.ClaimLabels);
 
     private static string AccessModesOf(BackupTags tags) => tags.AccessModes is [_, ..] modes ? modes : "ReadWriteOnce";
 
@@ -106,7 +110,8 @@ internal sealed class StandbyClaims(IKubernetes api, StorageWatch storage, Opera
             return storage.Class(name)?.Value is { } found
                 ? (found, ClassParameters.ToSpec(found.ParametersOrEmpty(), new(backup.Snapshot.SizeBytes)), null)
                 : (null, null, new(
-                    StandbyReason.ClassMissing, $"this driver has no StorageClass '{name}' here. Create it, or map it in spec.storageClasses"));
+                    StandbyReason.ClassMissing,
+                    $"this driver has no StorageClass '{name}' here. Create it, or map it in spec.storageClasses"));
         }
         catch (ClassParameterException e)
         {

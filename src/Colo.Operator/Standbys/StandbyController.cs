@@ -28,7 +28,8 @@ internal sealed class StandbyController(
     private static readonly TimeSpan BusyRecheck = TimeSpan.FromMilliseconds(500), FailureRecheck = TimeSpan.FromSeconds(2);
 
     private readonly ResourceClient<Standby> client = new(api, StandbyWatch.Type, time);
-    private readonly StatusWriter<Standby> statuses = new(api, StandbyWatch.Type, new() { ForeignFields = new HashSet<string> { "drill" } }, time);
+    private readonly StatusWriter<Standby> statuses =
+        new(api, StandbyWatch.Type, new() { ForeignFields = new HashSet<string> { "drill" } }, time);
     private readonly ConcurrentDictionary<ObjectKey, StandbySession> sessions = new();
     private WorkQueue? queue;
 
@@ -74,17 +75,15 @@ internal sealed class StandbyController(
             answer = running is null ? answer : Progress(running, units, plans, session);
         }
 
-        // A new leader must not hide the workloads that it knows only from the target.
-        StandbyWorkload[] workloads = [.. units.Zip(plans, StandbyReport.WorkloadsOf).SelectMany(some => some).OrderBy(one => one.Id, StringComparer.Ordinal)];
-        StandbyStatus status = session.IsListed || standby.Status is null
-            ? new()
-            {
-                Workloads = workloads,
-                OldestTime = workloads.Min(one => one.AppliedTime),
-                Conditions = [StandbyReport.Ready(standby.Spec, workloads, count, session, time.GetUtcNow())],
-            }
-            : standby.Status;
-        await statuses.WriteAsync(found, status with { Request = answer }, token);
+        // Before the listing, the status would hide the workloads that are only in the target, or show old ones for a new spec.
+        if (session.IsListed || standby.Status is null || answer != stored)
+        {
+            StandbyStatus status = session.IsListed || running is not null || standby.Status is null
+                ? StandbyReport.Of(standby.Spec, [.. units.Zip(plans)], count, session, time.GetUtcNow())
+                : standby.Status;
+            await statuses.WriteAsync(found, status with { Request = answer }, token);
+        }
+
         return ReconcileResult.After(
             answer?.Step != stored?.Step ? TimeSpan.FromMilliseconds(1)
             : isOpen || plans.Any(plan => plan is { Step: not null, Reason: null }) ? BusyRecheck
@@ -124,7 +123,8 @@ internal sealed class StandbyController(
 
     private static StandbyAnswer Progress(StandbyAnswer running, Unit[] units, UnitPlan[] plans, StandbySession session)
     {
-        (Unit Unit, UnitPlan Plan)[] open = [.. units.Zip(plans).Where(one => TermOf(running, one.First) is not null && !one.Second.IsDone)];
+        (Unit Unit, UnitPlan Plan)[] open =
+            [.. units.Zip(plans).Where(one => TermOf(running, one.First) is not null && !one.Second.IsDone)];
         bool promotes = StandbyRequest.Parse(running.Request)!.Promotes;
         return open.OrderByDescending(one => one.Plan.Reason is not null).FirstOrDefault() is ({ } unit, { } plan)
             ? running with { Message = $"{unit.Key}: {plan.Message}" + (open.Length > 1 ? $" (and {open.Length - 1} more)" : "") }
@@ -155,7 +155,8 @@ internal sealed class StandbyController(
         }
 
         ListBackupsReply all = new();
-        foreach (string prefix in spec.Namespaces.Count == 0 ? [""] : spec.Namespaces.Append(watch.Namespace).Distinct(StringComparer.Ordinal))
+        foreach (string prefix in spec.Namespaces.Count == 0
+            ? [""] : spec.Namespaces.Append(watch.Namespace).Distinct(StringComparer.Ordinal))
         {
             all.MergeFrom(all.Failure is null ? await target.ListAsync(prefix, CancellationToken.None, follows: true) : null);
         }
@@ -180,7 +181,8 @@ internal sealed class StandbyController(
         await watch.RunAsync(token);
 
         void OnStandby(ResourceChange<Standby> change) =>
-            own.AddAll(Differs(change, one => (one.Metadata.Generation, one.Metadata.Annotation(StandbyRequest.Annotation))) ? [change.Key] : []);
+            own.AddAll(Differs(change, one => (one.Metadata.Generation, one.Metadata.Annotation(StandbyRequest.Annotation)))
+                ? [change.Key] : []);
 
         void OnVolume(ResourceChange<ReplicatedVolume> change) =>
             Notice(change, one => (one.Holder(), one.Round(), one.Value.Status?.RecordFill?.State, one.Value.Status?.Phase));

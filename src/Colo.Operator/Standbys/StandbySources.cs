@@ -23,7 +23,8 @@ internal sealed class StandbySources(
     private readonly ConcurrentDictionary<string, (string Reference, string Definition)> definitions = new(StringComparer.Ordinal);
 
     public BackupFailure? FailureOf(string reference) =>
-        failures.TryGetValue(reference, out (BackupFailure Failure, long At) known) && time.GetElapsedTime(known.At) < Memory ? known.Failure : null;
+        failures.TryGetValue(reference, out (BackupFailure Failure, long At) known) && time.GetElapsedTime(known.At) < Memory
+            ? known.Failure : null;
 
     public void Reject(string reference, BackupFailure failure)
     {
@@ -68,7 +69,8 @@ internal sealed class StandbySources(
 
         async Task<BackupBase?> BaseAsync()
         {
-            VolumeSnapshots? seen = volumes.Find(volume.Key) is { } found ? await found.Reconciler.ObserveAsync([], [], CancellationToken.None) : null;
+            VolumeSnapshots? seen = volumes.Find(volume.Key) is { } found
+                ? await found.Reconciler.ObserveAsync([], [], CancellationToken.None) : null;
             return new()
             {
                 SnapshotId = id,

@@ -19,14 +19,18 @@ internal sealed class StandbyVms(IKubernetes api, StandbySources sources, Cluste
 
     public ResourceClient<ProtectedVirtualMachine> Client { get; } = new(api, VmWatch.Type, time);
 
-    public static string StampOf(BackupSet set, StandbySpec spec) =>
-        $"{set.Id} {VolumeFill.IdOf(VolumeDocument.ToJson(new[] { spec.Bridges, spec.NetworkAttachmentDefinitions, spec.Secrets, spec.StoragePools }))[..8]}";
+    public static string StampOf(BackupSet set, StandbySpec spec)
+    {
+        string mappings = VolumeDocument.ToJson(new[] { spec.Bridges, spec.NetworkAttachmentDefinitions, spec.Secrets, spec.StoragePools });
+        return $"{set.Id} {VolumeFill.IdOf(mappings)[..8]}";
+    }
 
     /// <summary>Why the VM could not boot here, or null.</summary>
     public async Task<Finding?> LackAsync(ProtectedVirtualMachine vm, CancellationToken token)
     {
         string space = vm.Metadata.Namespace;
-        if (vm.Spec.Networks.Select(card => BridgeGrant.RefusalOf(card, space, options.Vm)).FirstOrDefault(why => why is not null) is { } refusal)
+        if (vm.Spec.Networks.Select(card => BridgeGrant.RefusalOf(card, space, options.Vm))
+            .FirstOrDefault(why => why is not null) is { } refusal)
         {
             return new(StandbyReason.BridgeNotAllowed, $"{refusal}, or map it in spec.bridges");
         }
@@ -44,7 +48,8 @@ internal sealed class StandbyVms(IKubernetes api, StandbySources sources, Cluste
     }
 
     /// <returns>Null while the definition cannot be read. A definition that does not fit its backups rules them out.</returns>
-    public async Task<(ProtectedVirtualMachine Vm, ReplicatedVolume[] Volumes)?> ReadAsync(Standby standby, BackupSet set, CancellationToken token)
+    public async Task<(ProtectedVirtualMachine Vm, ReplicatedVolume[] Volumes)?> ReadAsync(
+        Standby standby, BackupSet set, CancellationToken token)
     {
         if (await sources.DefinitionAsync(standby.Spec.Target, set, token) is not { } text)
         {
@@ -63,7 +68,8 @@ internal sealed class StandbyVms(IKubernetes api, StandbySources sources, Cluste
         }
         catch (InvalidDataException e)
         {
-            sources.Reject(set.Members[0].Reference, new() { Reason = "DamagedRepository", Message = $"the VM's definition is unusable: {e.Message}" });
+            sources.Reject(set.Members[0].Reference,
+                new() { Reason = "DamagedRepository", Message = $"the VM's definition is unusable: {e.Message}" });
             return null;
         }
     }
@@ -86,13 +92,17 @@ internal sealed class StandbyVms(IKubernetes api, StandbySources sources, Cluste
             new() { ["op"] = "add", ["path"] = path, ["value"] = JsonSerializer.SerializeToNode(value, VolumeDocument.JsonOptions) };
     }
 
-    private static Dictionary<string, string> Merged(IReadOnlyDictionary<string, string>? some, params IEnumerable<KeyValuePair<string, string>> more) =>
-        more.Concat(some ?? Enumerable.Empty<KeyValuePair<string, string>>()).DistinctBy(pair => pair.Key).ToDictionary(StringComparer.Ordinal);
+    private static Dictionary<string, string> Merged(
+        IReadOnlyDictionary<string, string>? some, params IEnumerable<KeyValuePair<string, string>> more) =>
+        more.Concat(some ?? Enumerable.Empty<KeyValuePair<string, string>>()).DistinctBy(pair => pair.Key)
+            .ToDictionary(StringComparer.Ordinal);
 
     private static string? Map(IReadOnlyDictionary<string, string>? names, string? name) =>
         name is null ? null : names?.GetValueOrDefault(name) ?? name;
 
-    /// <summary>The annotations keep the operator from creating empty volumes. A backup holds no shared CD, so a missing one is ejected.</summary>
+    /// <summary>
+    /// The annotations keep the operator from creating empty volumes. A backup holds no shared CD, so a missing one is ejected.
+    /// </summary>
     private ProtectedVirtualMachine Mapped(ProtectedVirtualMachine vm, VmDefinition definition, Standby standby, BackupSet set)
     {
         StandbySpec spec = standby.Spec;
@@ -124,7 +134,8 @@ internal sealed class StandbyVms(IKubernetes api, StandbySources sources, Cluste
                     .. vm.Spec.Disks.Select(disk => disk with
                     {
                         StoragePool = Map(spec.StoragePools, disk.StoragePool),
-                        Ejected = disk.Shared == true && cluster.Volume(new(vm.Metadata.Namespace, vm.VolumeNameOf(disk))) is null ? true : disk.Ejected,
+                        Ejected = disk.Shared == true && cluster.Volume(new(vm.Metadata.Namespace, vm.VolumeNameOf(disk))) is null
+                            ? true : disk.Ejected,
                     }),
                 ],
             },

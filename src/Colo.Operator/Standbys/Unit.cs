@@ -61,17 +61,23 @@ internal sealed record Disk(
 
     public bool IsHeld => Volume?.Holder() is not null;
 
-    /// <summary>The round that the standby has begun last. Null before the first, because a guest may have written since an earlier one.</summary>
-    public VolumeFill? Round => Volume is { } volume && !volume.HasOwnContent() && volume.Round() > 0 ? volume.Value.Status!.RecordFill : null;
+    /// <summary>
+    /// The round that the standby has begun last. Null before the first, because a guest may have written since an earlier one.
+    /// </summary>
+    public VolumeFill? Round =>
+        Volume is { } volume && !volume.HasOwnContent() && volume.Round() > 0 ? volume.Value.Status!.RecordFill : null;
 
     /// <summary>The reference of the backup whose content it has now, or null.</summary>
     public string? Content => Round is { State: FillState.Complete } round ? round.Backup : null;
 
     /// <summary>The snapshots that the standby has taken for itself. Their names end with their round.</summary>
     public IEnumerable<Resource<ReplicatedVolumeSnapshot>> Own =>
-        Snapshots.Where(snapshot => snapshot.Holder() is not null && snapshot.Key.Name.StartsWith(Key.Name + Infix, StringComparison.Ordinal));
+        Snapshots.Where(
+            snapshot => snapshot.Holder() is not null && snapshot.Key.Name.StartsWith(Key.Name + Infix, StringComparison.Ordinal));
 
-    /// <summary>The taken snapshots that have the content of a backup, the newest first. Those from before a demotion do not count.</summary>
+    /// <summary>
+    /// The taken snapshots that have the content of a backup, the newest first. Those from before a demotion do not count.
+    /// </summary>
     public IEnumerable<(Resource<ReplicatedVolumeSnapshot> Snapshot, StoredBackup Backup)> States =>
         from snapshot in Own
         where IsHeld && snapshot.RecordedId() is not null && snapshot.Key.Name.StartsWith(Stem, StringComparison.Ordinal)

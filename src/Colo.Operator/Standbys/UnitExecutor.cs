@@ -9,7 +9,9 @@ using k8s;
 
 namespace Colo.Operator.Standbys;
 
-/// <summary>Carries out the plan of a unit. A step that rests on an outdated cache does nothing, and the cache's update causes a new plan.</summary>
+/// <summary>
+/// Carries out the plan of a unit. A step that rests on an outdated cache does nothing, and the cache's update causes a new plan.
+/// </summary>
 internal sealed class UnitExecutor(
     IKubernetes api, SnapshotWatch snapshots, SnapshotVolumes rounds, StandbyVms vms, TimeProvider time, StandbyClaims? claims = null)
 {
@@ -20,7 +22,8 @@ internal sealed class UnitExecutor(
     {
         try
         {
-            if (plan is { Step: null, Obsolete: [] } || !await IsCurrentAsync(unit, token))
+            if (plan is { Step: null, Obsolete: [] }
+                || (await Task.WhenAll(unit.Present.Select(disk => IsCurrentAsync(disk, token)))).Contains(false))
             {
                 return null;
             }
@@ -60,21 +63,25 @@ internal sealed class UnitExecutor(
     private static JsonObject Label(string? standby) => new() { [StandbyHold.Label] = standby };
 
     private static Task<Resource<T>> MarkAsync<T>(
-        ResourceClient<T> client, Resource<T> seen, JsonObject labels, JsonObject annotations, CancellationToken token) => client.MergePatchAsync(
+        ResourceClient<T> client, Resource<T> seen, JsonObject labels, JsonObject annotations, CancellationToken token) =>
+            client.MergePatchAsync(
         seen.Key,
         new JsonObject { ["metadata"] = new JsonObject { ["uid"] = seen.Uid, ["labels"] = labels, ["annotations"] = annotations } },
         subresource: null,
         token);
 
-    private static Task<Resource<T>?> CreateAsync<T>(ResourceClient<T> client, ObjectMetadata metadata, T wanted, CancellationToken token) => client
+    private static Task<Resource<T>?> CreateAsync<T>(
+        ResourceClient<T> client, ObjectMetadata metadata, T wanted, CancellationToken token) => client
         .CreateAsync(metadata.Namespace, JsonSerializer.SerializeToNode(wanted, VolumeDocument.JsonOptions)!, token)
         .OrNullAsync(ApiErrorKind.AlreadyExists);
 
-    /// <summary>The caches may not show yet what the last pass has done. The snapshots of a round come after its end, in another cache.</summary>
-    private async Task<bool> IsCurrentAsync(Unit unit, CancellationToken token) => !(await Task.WhenAll(unit.Present.Select(async disk =>
+    /// <summary>
+    /// The caches may not show yet what the last pass has done. The snapshots of a round come after its end, in another cache.
+    /// </summary>
+    private async Task<bool> IsCurrentAsync(Disk disk, CancellationToken token) =>
         await volumes.FindAsync(disk.Key, token) is { } now && Facts(now) == Facts(disk.Volume!)
         && (!disk.IsHeld || disk.Find(disk.StateName) is not null
-            || await snapshots.Client.FindAsync(new(disk.Key.Namespace, disk.StateName), token) is null or { IsBeingDeleted: true })))).Contains(false);
+            || await snapshots.Client.FindAsync(new(disk.Key.Namespace, disk.StateName), token) is null or { IsBeingDeleted: true });
 
     private static (string, string?, long, string?, bool, int?) Facts(Resource<ReplicatedVolume> volume) => (
         volume.Uid, volume.Holder(), volume.Round(), volume.Value.Status?.RecordFill?.Backup,
@@ -98,7 +105,8 @@ internal sealed class UnitExecutor(
                 await volumes.PatchIfUnchangedAsync(small, new() { ["spec"] = new JsonObject { ["size"] = size.ToString() } }, null, token);
             }
             else if (disk.Volume is null
-                && (defined?.Volumes.First(one => one.Metadata.Name == disk.Name) ?? claims!.NewVolume(standby.Spec, member, disk.Key)) is { } wanted)
+                && (defined?.Volumes.First(one => one.Metadata.Name == disk.Name)
+                    ?? claims!.NewVolume(standby.Spec, member, disk.Key)) is { } wanted)
             {
                 Dictionary<string, string> labels = new(wanted.Metadata.Labels ?? new Dictionary<string, string>(), StringComparer.Ordinal)
                 {
@@ -136,13 +144,15 @@ internal sealed class UnitExecutor(
                 },
                 token));
         await Task.WhenAll(apply.Rounds.Select(
-            round => rounds.Find(round.Disk.Key)?.Reconciler.BeginApplyAsync(round.StartId, round.Backup.Reference, token) ?? Task.CompletedTask));
+            round => rounds.Find(round.Disk.Key)?.Reconciler.BeginApplyAsync(round.StartId, round.Backup.Reference, token)
+                ?? Task.CompletedTask));
     }
 
     private async Task HoldAsync(Standby standby, Unit unit, CancellationToken token)
     {
         await (unit.Vm is { } vm ? MarkAsync(vms.Client, vm, Label(standby.Metadata.Name), [], token) : Task.CompletedTask);
-        foreach (Resource<ReplicatedVolume> volume in unit.Present.Where(disk => !disk.IsHeld && unit.IsCurrent(disk)).Select(disk => disk.Volume!))
+        foreach (Resource<ReplicatedVolume> volume in unit.Present.Where(disk => !disk.IsHeld && unit.IsCurrent(disk))
+            .Select(disk => disk.Volume!))
         {
             JsonObject marks = new() { [StandbyMarks.DemotionAnnotation] = $"{volume.Round()}", [StandbyMarks.StateAnnotation] = null };
             await MarkAsync(volumes, volume, Label(standby.Metadata.Name), marks, token);

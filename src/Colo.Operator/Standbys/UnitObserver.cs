@@ -37,7 +37,8 @@ internal sealed class UnitObserver(
         IEnumerable<StoredBackup> begun = volumes
             .Where(volume => volume.Holder() == standby.Metadata.Name || volume.Promotion().Site == standby.Metadata.Uid)
             .Select(StandbyMarks.StateOf).OfType<StoredBackup>();
-        ILookup<WorkloadKey, BackupSet> states = applied.SelectMany(set => set.Workloads, (set, key) => (set, key)).ToLookup(p => p.key, p => p.set);
+        ILookup<WorkloadKey, BackupSet> states =
+            applied.SelectMany(set => set.Workloads, (set, key) => (set, key)).ToLookup(p => p.key, p => p.set);
         ILookup<string?, Resource<ReplicatedVolume>> byClaim = volumes.Where(volume => volume.Key.Namespace == options.Namespace)
             .ToLookup(volume => volume.Metadata.Annotation(DriverMarks.ClaimAnnotation), StringComparer.Ordinal);
         Dictionary<ObjectKey, WorkloadKey> owners = [];
@@ -49,7 +50,8 @@ internal sealed class UnitObserver(
 
         Unit Join(Unit unit)
         {
-            BackupSet? state = Units.NewestFirst(unit.Workloads.SelectMany(key => states[key])).FirstOrDefault()?.Only(unit.Workloads.Contains);
+            BackupSet? state = Units.NewestFirst(unit.Workloads.SelectMany(key => states[key]))
+                .FirstOrDefault()?.Only(unit.Workloads.Contains);
             Resource<ProtectedVirtualMachine>? vm = unit.IsVm ? vms?.Vm(new(unit.Key.Namespace, unit.Key.Name)) : null;
             StoredBackup[] members = [.. unit.Sets.Append(state).SelectMany(set => set?.Members ?? [])];
             HashSet<string> repositories = [.. members.Select(member => StoredBackup.RepositoryIn(member.Reference))];
@@ -89,7 +91,8 @@ internal sealed class UnitObserver(
         {
             Lack = unit.Vm is { } vm ? await remember($"{vm.Uid} {vm.Metadata.Generation}", () => definitions.LackAsync(vm.Value, token))
                 : unit.IsVm ? null
-                : unit.Sets[0].Members.Select(member => claims!.LackOf(spec, member, unit.DiskOf(member).Key)).FirstOrDefault(lack => lack is not null),
+                : unit.Sets[0].Members.Select(member => claims!.LackOf(spec, member, unit.DiskOf(member).Key))
+                    .FirstOrDefault(lack => lack is not null),
         };
 
         async Task<Finding?> FindNamespaceAsync() => await namespaces.FindAsync(new("", space), token) is { IsBeingDeleted: false }
@@ -97,7 +100,9 @@ internal sealed class UnitObserver(
             : new(StandbyReason.NotServed, $"the namespace {space} does not exist here. Create it, or leave it out of spec.namespaces");
     }
 
-    /// <summary>A volume is touched only if this standby holds it, if it has written these backups, or if it is a disk of such a VM.</summary>
+    /// <summary>
+    /// A volume is touched only if this standby holds it, if it has written these backups, or if it is a disk of such a VM.
+    /// </summary>
     /// <param name="owners">The volumes of the newer units. A disk that has moved to another VM belongs to that one.</param>
     private static Finding? ConflictOf(Standby standby, Unit unit, HashSet<string> repositories, Dictionary<ObjectKey, WorkloadKey> owners)
     {
@@ -108,7 +113,8 @@ internal sealed class UnitObserver(
         bool ranHere = isOwnVm && unit.Vm?.Metadata.Annotation(StandbyVms.StampAnnotation) is null;
         Disk[] current = [.. unit.Disks.Where(unit.IsCurrent)];
         string? message =
-            current.Select(disk => disk.Volume?.Holder()).Append(unit.Vm?.Holder()).FirstOrDefault(other => (other ?? name) != name) is { } rival
+            current.Select(disk => disk.Volume?.Holder()).Append(unit.Vm?.Holder())
+                .FirstOrDefault(other => (other ?? name) != name) is { } rival
                 ? $"the Standby {rival} holds it. Select it in only one, under its former name"
             : current.FirstOrDefault(disk => owners.ContainsKey(disk.Key)) is { } moved
                 ? $"its volume {moved.Key} belongs to {owners[moved.Key]} now. Add {unit.Key} to spec.exclude"
@@ -133,8 +139,10 @@ internal sealed class UnitObserver(
         string space = unit.Sets[0].Members[0].Tags.Namespace;
         string? message = unit.IsVm && vms is null ? "VMs need the chart's value vm.enabled"
             : !unit.IsVm && claims is null ? "claims need the chart's value csi.enabled"
-            : !unit.IsVm && space != options.Namespace ? $"the other cluster has its operator in the namespace {space}. Install it there too"
-            : options.WatchNamespaces.Count > 0 && !options.WatchNamespaces.Contains(space) ? $"the operator does not watch the namespace {space}"
+            : !unit.IsVm && space != options.Namespace
+                ? $"the other cluster has its operator in the namespace {space}. Install it there too"
+            : options.WatchNamespaces.Count > 0 && !options.WatchNamespaces.Contains(space)
+                ? $"the operator does not watch the namespace {space}"
             : null;
         return message is null ? null : new(StandbyReason.NotServed, message);
     }

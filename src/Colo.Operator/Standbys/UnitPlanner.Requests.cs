@@ -27,7 +27,9 @@ internal sealed partial class UnitPlanner
 
     private UnitPlan Promote()
     {
-        Disk[] kept = [.. unit.Present.Where(disk => unit.Vm is null ? disk.Content is not null || disk.Volume!.HasOwnContent() : unit.IsDiskOfVm(disk))];
+        Disk[] kept =
+            [.. unit.Present
+                .Where(disk => unit.Vm is null ? disk.Content is not null || disk.Volume!.HasOwnContent() : unit.IsDiskOfVm(disk))];
         if (KeepsContent)
         {
             return Release(kept);
@@ -59,7 +61,8 @@ internal sealed partial class UnitPlanner
         }
 
         UnitPlan plan = Follow(wanted);
-        return plan.Reason is null || isAsIs ? plan : plan with { Message = $"{plan.Message}. To use the applied state, promote with --as-is" };
+        return plan.Reason is null || isAsIs
+            ? plan : plan with { Message = $"{plan.Message}. To use the applied state, promote with --as-is" };
     }
 
     /// <summary>The VM comes last, so it finds all its disks.</summary>
@@ -92,7 +95,8 @@ internal sealed partial class UnitPlanner
         Disk[] own = [.. unit.Present.Where(disk => disk.IsHeld && disk.Volume!.HasOwnContent())];
         if (own.Length == 0 || unit.Present.Any(disk => disk.Round is not null))
         {
-            return own.FirstOrDefault(disk => disk.Find(disk.SavedName)?.RecordedId() is null && unit.IsCurrent(disk)) is { } late ? SaveAlone(late) : null;
+            return own.FirstOrDefault(disk => disk.Find(disk.SavedName)?.RecordedId() is null && unit.IsCurrent(disk)) is { } late
+                ? SaveAlone(late) : null;
         }
 
         if (own.Select(UserOf).FirstOrDefault(user => user is not null) is { } user)
@@ -105,14 +109,16 @@ internal sealed partial class UnitPlanner
         if (group.Any(disk => disk.Find(disk.SavedName) is not { } saved || saved.AwaitsCut()
             || (uploads && saved.Value.Spec.BackupTarget is not null && !saved.HasCompleteBackup())))
         {
-            UnitPlan plan = Take(WorkloadPhase.HandingOver, [.. group.Select(disk => (disk, disk.SavedName))], (disk, one) => Saved(disk, one, uploads));
+            UnitPlan plan = Take(
+                WorkloadPhase.HandingOver, [.. group.Select(disk => (disk, disk.SavedName))], (disk, one) => Saved(disk, one, uploads));
             return plan.Reason is null ? plan with { Message = $"its last state is being {(uploads ? "uploaded" : "saved")}" } : plan;
         }
 
         return own.FirstOrDefault(disk => disk.Find(disk.SavedName)?.RecordedId() is null) is { } detached ? SaveAlone(detached) : null;
 
         UnitPlan SaveAlone(Disk disk) => Take(
-            WorkloadPhase.HandingOver, [(disk, disk.SavedName)], (_, one) => Saved(disk, one with { Spec = one.Spec with { Vm = null } }, uploads: false));
+            WorkloadPhase.HandingOver, [(disk, disk.SavedName)], (_, one) =>
+                Saved(disk, one with { Spec = one.Spec with { Vm = null } }, uploads: false));
     }
 
     /// <summary>The statuses show that the reconciles have seen the label. An earlier one could still admit a user.</summary>

@@ -34,7 +34,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
             : context.Request is not null && unit.HasFreePart ? Hold()
             : !unit.HasHeldPart && unit.Present.Any() ? Own()
             : unit.HasFreePart ? Blocked(new(
-                StandbyReason.PartlyHeld, $"only some of its objects have the label {StandbyHold.Label}. Repeat the promotion or the demotion"))
+                StandbyReason.PartlyHeld,
+                $"only some of its objects have the label {StandbyHold.Label}. Repeat the promotion or the demotion"))
             : Save() ?? Follow(Wanted()) with { IsDone = true };
         return unit.Lack is { } lack && plan.Phase is WorkloadPhase.Copying or WorkloadPhase.Following
             ? plan with { Phase = WorkloadPhase.Blocked, Reason = lack.Reason, Message = lack.Message }
@@ -43,7 +44,9 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
 
     private static UnitPlan Blocked(Finding finding) => new(WorkloadPhase.Blocked, finding.Message) { Reason = finding.Reason };
 
-    /// <summary>The state from before a promotion stays until this cluster has a backup of its own, because the upload compares with it.</summary>
+    /// <summary>
+    /// The state from before a promotion stays until this cluster has a backup of its own, because the upload compares with it.
+    /// </summary>
     private UnitPlan Own() => unit.IsSuperseded
         ? new(WorkloadPhase.Superseded, "another cluster has taken it over. To save its data here and follow that cluster, demote it")
         {
@@ -79,7 +82,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
     }
 
     private BackupFailure? FailureOf(BackupSet set) =>
-        set.Members.Select(member => unit.FailureOf(member.Reference)).OfType<BackupFailure>().OrderByDescending(IsLasting).FirstOrDefault();
+        set.Members.Select(member => unit.FailureOf(member.Reference)).OfType<BackupFailure>().OrderByDescending(IsLasting)
+            .FirstOrDefault();
 
     private UnitPlan Follow(BackupSet? wanted)
     {
@@ -87,7 +91,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
             ? Complete(current)
             : wanted is null ? new(Phase, "it waits for a complete backup")
             : Apply(wanted);
-        BackupFailure? failure = unit.Sets.Where(set => set.IsNewerThan(unit.Applied)).Select(FailureOf).FirstOrDefault(one => one is not null);
+        BackupFailure? failure = unit.Sets.Where(set => set.IsNewerThan(unit.Applied)).Select(FailureOf)
+            .FirstOrDefault(one => one is not null);
         plan = plan with { Obsolete = [.. plan.Obsolete, .. Replaced()] };
         return failure is null || plan.Reason is not null
             ? plan
@@ -120,13 +125,15 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
     {
         UnitPlan applying = new(Phase, $"the backup of {set.Time:u} is being applied");
         (Disk Disk, StoredBackup Backup)[] members = [.. set.Members.Select(member => (unit.DiskOf(member), member))];
-        if ((unit.IsVm && unit.Vm is null) || members.Any(one => !(one.Disk.Volume?.Value.Spec.Size.Bytes >= one.Backup.Snapshot.SizeBytes)))
+        if ((unit.IsVm && unit.Vm is null)
+            || members.Any(one => !(one.Disk.Volume?.Value.Spec.Size.Bytes >= one.Backup.Snapshot.SizeBytes)))
         {
             return applying with { Step = new UnitStep.Create(set) };
         }
 
         // Such a snapshot would be taken after the round, and so get another content than its annotation says.
-        if (unit.Present.SelectMany(disk => disk.Own.Where(one => one.AwaitsCut() && one.Key.Name != disk.StartName)).ToArray() is [_, ..] untaken)
+        if (unit.Present.SelectMany(disk => disk.Own.Where(one => one.AwaitsCut() && one.Key.Name != disk.StartName))
+            .ToArray() is [_, ..] untaken)
         {
             return applying with { Obsolete = untaken };
         }
@@ -146,7 +153,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
 
         if (due.FirstOrDefault(one => StartOf(one.Disk) is null).Disk is { } bare)
         {
-            return Take(Phase, [(bare, bare.StartName)], (_, snapshot) => Labelled(snapshot with { Spec = snapshot.Spec with { Vm = null } }, null));
+            return Take(Phase, [(bare, bare.StartName)], (_, snapshot) =>
+                Labelled(snapshot with { Spec = snapshot.Spec with { Vm = null } }, null));
         }
 
         return applying with { Step = new UnitStep.Apply(set, [.. due.Select(one => (one.Disk, one.Backup, StartOf(one.Disk)!))]) };
@@ -169,7 +177,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
         string? fault = unapplied?.Message
             ?? (status is { Phase: VolumePhase.Degraded or VolumePhase.Faulted } or { Fill.Step: FillStep.Failed } ? status.Message : null);
         return fault is not null ? plan with { Reason = StandbyReason.VolumeNotReady, Message = $"the volume {disk.Key}: {fault}" }
-            : plan.Phase == WorkloadPhase.Copying && status.Fill is { } fill ? plan with { Message = $"{plan.Message} ({fill.Percent:0} %)" }
+            : plan.Phase == WorkloadPhase.Copying && status.Fill is { } fill
+                ? plan with { Message = $"{plan.Message} ({fill.Percent:0} %)" }
             : plan;
     }
 
@@ -185,7 +194,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
         WorkloadPhase phase, (Disk Disk, string Name)[] members, Func<Disk, ReplicatedVolumeSnapshot, ReplicatedVolumeSnapshot> finish)
     {
         UnitPlan plan = new(phase, "its snapshots are being taken");
-        Resource<ReplicatedVolumeSnapshot>[] found = [.. members.Select(one => one.Disk.Find(one.Name)).OfType<Resource<ReplicatedVolumeSnapshot>>()];
+        Resource<ReplicatedVolumeSnapshot>[] found =
+            [.. members.Select(one => one.Disk.Find(one.Name)).OfType<Resource<ReplicatedVolumeSnapshot>>()];
         if (found.Length == members.Length)
         {
             return found.FirstOrDefault(IsStuck) is { } stuck
@@ -201,7 +211,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
 
         SnapshotSpec spec = new()
         {
-            Group = members.Length == 1 ? null : "standby-" + VolumeFill.IdOf([.. members.Select(one => one.Name).Order(StringComparer.Ordinal)])[..16],
+            Group = members.Length == 1
+                ? null : "standby-" + VolumeFill.IdOf([.. members.Select(one => one.Name).Order(StringComparer.Ordinal)])[..16],
             GroupSize = members.Length,
             Vm = unit.Vm?.Key.Name,
             Freeze = FreezePolicy.Never,

@@ -18,7 +18,8 @@ internal static class Units
 
         // A single backup of a claim must not tear it from its group.
         List<Unit> units = [];
-        foreach (BackupSet newest in byWorkload.Values.Select(own => own.Find(set => set.IsGroup) ?? own[0]).OrderByDescending(set => set.Order))
+        foreach (BackupSet newest in byWorkload.Values.Select(own => own.Find(set => set.IsGroup) ?? own[0])
+            .OrderByDescending(set => set.Order))
         {
             if (newest.Only(open.Contains) is { Workloads: var keys })
             {

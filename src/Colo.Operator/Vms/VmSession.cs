@@ -211,7 +211,8 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     /// <summary>A VM that a standby holds does not want to run, so it has no obstacle.</summary>
     private VmReason? SiteHold() => Vm.Holder() is null
-        && Vm.Value.HeldVolumes().Select(name => objects.Holds.HoldOf(new(key.Namespace, name))).FirstOrDefault(why => why is not null) is { } hold
+        && Vm.Value.HeldVolumes().Select(name => objects.Holds.HoldOf(new(key.Namespace, name)))
+            .FirstOrDefault(why => why is not null) is { } hold
             ? new(VmStatusReason.Superseded, hold)
             : null;
 

@@ -6,7 +6,8 @@ namespace Colo.Crd.Tests;
 
 public sealed class GeneratedFileTests
 {
-    private static readonly CustomResource[] Resources = [CustomResource.Volume, CustomResource.Vm, CustomResource.Snapshot];
+    private static readonly CustomResource[] Resources =
+        [CustomResource.Volume, CustomResource.Vm, CustomResource.Snapshot, CustomResource.Standby];
 
     [Fact]
     public void The_committed_CRDs_are_up_to_date()
@@ -23,6 +24,7 @@ public sealed class GeneratedFileTests
         ShouldBeCommitted("docs/api.md", FieldReference.ToMarkdown(CustomResource.Volume));
         ShouldBeCommitted("docs/api-vm.md", FieldReference.ToMarkdown(CustomResource.Vm));
         ShouldBeCommitted("docs/api-snapshot.md", FieldReference.ToMarkdown(CustomResource.Snapshot));
+        ShouldBeCommitted("docs/api-standby.md", FieldReference.ToMarkdown(CustomResource.Standby));
     }
 
     [Fact]

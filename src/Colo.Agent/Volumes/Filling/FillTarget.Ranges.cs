@@ -52,7 +52,8 @@ internal sealed partial class FillTarget
         IBlockDevice source, DirtyBitmap ranges, long fromBytes, [EnumeratorCancellation] CancellationToken token)
     {
         Queue<(BlockRange Range, Task<bool> Copied)> running = [];
-        long doneBytes = ranges.SetRanges().TakeWhile(done => done.Offset < fromBytes).Sum(done => Math.Min(done.End, fromBytes) - done.Offset);
+        long doneBytes = ranges.SetRanges().TakeWhile(done => done.Offset < fromBytes)
+            .Sum(done => Math.Min(done.End, fromBytes) - done.Offset);
         try
         {
             for (long at = fromBytes; ;)
@@ -92,7 +93,9 @@ internal sealed partial class FillTarget
             return false;
         }
 
-        Require(await (chunk.Span.IsAllZero() ? disk.WriteZeroesAsync(range, RequestFlags.MayUnmap) : disk.WriteAsync(range.Offset, chunk)));
+        Require(await (chunk.Span.IsAllZero()
+            ? disk.WriteZeroesAsync(range, RequestFlags.MayUnmap)
+            : disk.WriteAsync(range.Offset, chunk)));
         return true;
     }
 }

@@ -63,7 +63,8 @@ internal sealed class Site : IAsyncDisposable
             log: log.Enqueue,
             more:
             [
-                $"--backup-target={Target}=127.0.0.1:{backupPort}", $"--watch-namespaces={Namespace},default", "--csi=true", "--vm-image=colo-vm:1",
+                $"--backup-target={Target}=127.0.0.1:{backupPort}", $"--watch-namespaces={Namespace},default", "--csi=true",
+                "--vm-image=colo-vm:1",
                 "--vm-allowed-bridges=br0,br1",
             ]);
     }
@@ -125,7 +126,8 @@ internal sealed class Site : IAsyncDisposable
         UntilAsync($"{Api}/protectedvirtualmachines/{name}", holds);
 
     public async Task<StandbyStatus> StatusAsync(Func<StandbyStatus, bool> holds) => (await UntilAsync<Standby>(
-        $"{Api}/standbys/{Name}", one => one.Status is { } status && status.ObservedGeneration == one.Metadata.Generation && holds(status))).Status!;
+        $"{Api}/standbys/{Name}", one => one.Status is { } status && status.ObservedGeneration == one.Metadata.Generation && holds(status)))
+            .Status!;
 
     /// <summary>A change of the spec makes the operator list the target at once.</summary>
     public async Task<StandbyStatus> CaughtUpAsync(int workloads = 1)
@@ -144,7 +146,8 @@ internal sealed class Site : IAsyncDisposable
     public async Task<string> RequestAsync(string verb, string words = "")
     {
         string request = $"{verb} {DateTimeOffset.UtcNow:O} {words}".TrimEnd();
-        await SendAsync(HttpMethod.Patch, $"{Api}/standbys/{Name}", $"{{'metadata': {{'annotations': {{'{StandbyRequest.Annotation}': '{request}'}}}}}}");
+        await SendAsync(HttpMethod.Patch, $"{Api}/standbys/{Name}",
+            $"{{'metadata': {{'annotations': {{'{StandbyRequest.Annotation}': '{request}'}}}}}}");
         return request;
     }
 
@@ -165,16 +168,19 @@ internal sealed class Site : IAsyncDisposable
         await SendAsync(
             HttpMethod.Post,
             $"{Api}/protectedvirtualmachines",
-            $"{{'apiVersion': 'colo.dev/v1alpha1', 'kind': 'ProtectedVirtualMachine', 'metadata': {{'name': '{name}', 'labels': {{{labels}}}}}, "
+            $"{{'apiVersion': 'colo.dev/v1alpha1', 'kind': 'ProtectedVirtualMachine', 'metadata': {{'name': '{name}', 'labels': "
+                + $"{{{labels}}}}}, "
             + $"'spec': {{{more} 'running': false, 'memory': '64Mi', 'networks': [{{'name': 'lan', 'bridge': 'br0'}}], "
             + "'disks': [{'name': 'root', 'size': '8Mi'}, {'name': 'data', 'size': '8Mi'}]}}");
         await Task.WhenAll(DisksOf(name).Select(
-            disk => UntilAsync<ReplicatedVolume>($"{Api}/replicatedvolumes/{disk}", volume => volume.Status?.Phase == VolumePhase.Protected)));
+            disk => UntilAsync<ReplicatedVolume>(
+                $"{Api}/replicatedvolumes/{disk}", volume => volume.Status?.Phase == VolumePhase.Protected)));
     }
 
     public static string[] DisksOf(string vm) => [$"{vm}-root", $"{vm}-data"];
 
-    public Task GuestAsync(string command, string vm = "shop") => Task.WhenAll(DisksOf(vm).Select(disk => Snapshots.GuestAsync(disk, command)));
+    public Task GuestAsync(string command, string vm = "shop") =>
+        Task.WhenAll(DisksOf(vm).Select(disk => Snapshots.GuestAsync(disk, command)));
 
     /// <returns>The names of the snapshots.</returns>
     public async Task<string[]> BeginBackupAsync(string[] volumes, string? vm)
@@ -198,7 +204,8 @@ internal sealed class Site : IAsyncDisposable
     {
         await StopOperatorAsync();
         await StopBackupAsync();
-        TestContext.Current.TestOutputHelper?.WriteLine($"---- a site\n{Log}\n{string.Join('\n', Cluster.Agents.Values.Select(agent => agent.Log))}");
+        TestContext.Current.TestOutputHelper?.WriteLine(
+            $"---- a site\n{Log}\n{string.Join('\n', Cluster.Agents.Values.Select(agent => agent.Log))}");
         await Cluster.DisposeAsync();
         await (controllers?.DisposeAsync() ?? ValueTask.CompletedTask);
         await Cluster.Server.DisposeAsync();

@@ -29,12 +29,14 @@ public sealed class StandbyClaimTests : TwoSiteTest
         JsonNode claim = await BoundAsync(Second, "db");
         ($"{claim["spec"]!["storageClassName"]}", $"{claim["metadata"]!["labels"]!["app"]}").ShouldBe(("slow", "shop"));
         await Second.Snapshots.GuestAsync($"{claim["spec"]!["volumeName"]}", "read -P 1 0 1M", "read -P 2 20M 1M");
-        await Second.Snapshots.GuestAsync($"{(await BoundAsync(Second, "wal"))["spec"]!["volumeName"]}", "read -P 1 0 1M", "write -P 3 0 4k");
+        await Second.Snapshots.GuestAsync(
+            $"{(await BoundAsync(Second, "wal"))["spec"]!["volumeName"]}", "read -P 1 0 1M", "write -P 3 0 4k");
 
         await Second.DoAsync("demote");
         await First.DoAsync("promote");
         await First.Snapshots.GuestAsync(volumes[1], "read -P 3 0 4k", "read -P 1 4k 4k");
-        (await First.StatusAsync(status => status.Conditions[0].Status == "True")).Workloads.ShouldAllBe(one => one.Phase == WorkloadPhase.Active);
+        (await First.StatusAsync(status => status.Conditions[0].Status == "True"))
+            .Workloads.ShouldAllBe(one => one.Phase == WorkloadPhase.Active);
     }
 
     private static Task<JsonNode> CreateClassAsync(Site site, string name) => site.SendAsync(

@@ -15,7 +15,8 @@ public sealed class StandbyKillTests : TwoSiteTest
     public async Task Kills_at_random_steps_of_applying_and_promoting_leave_all_disks_at_one_time()
     {
         int kills = int.Parse(Environment.GetEnvironmentVariable("COLO_KILL_ROUNDS") ?? "4", CultureInfo.InvariantCulture);
-        Random random = new(int.TryParse(Environment.GetEnvironmentVariable("COLO_SEED"), CultureInfo.InvariantCulture, out int seed) ? seed : 1);
+        Random random =
+            new(int.TryParse(Environment.GetEnvironmentVariable("COLO_SEED"), CultureInfo.InvariantCulture, out int seed) ? seed : 1);
         (Site active, Site standby) = (First, Second);
         await active.CreateVmAsync();
         await Task.WhenAll(active.FollowAsync(), standby.FollowAsync());
@@ -39,7 +40,8 @@ public sealed class StandbyKillTests : TwoSiteTest
             (await standby.AnswerAsync(request)).Step.ShouldBe(StandbyStep.Done);
 
             await Task.WhenAll(Site.DisksOf("shop").Select(disk => standby.Cluster.PhaseAsync(disk, "Protected")));
-            int[] found = [.. (await Task.WhenAll(Site.DisksOf("shop").Select(disk => ReadAsync(standby, disk)))).SelectMany(all => all).Distinct()];
+            int[] found =
+                [.. (await Task.WhenAll(Site.DisksOf("shop").Select(disk => ReadAsync(standby, disk)))).SelectMany(all => all).Distinct()];
             found.ShouldHaveSingleItem().ShouldBeInRange(isAsIs ? applied : generation, generation);
 
             await active.DoAsync("demote");
@@ -57,9 +59,11 @@ public sealed class StandbyKillTests : TwoSiteTest
     private static async Task<int[]> ReadAsync(Site site, string disk)
     {
         string file = site.Cluster.File($"{disk}.raw");
-        (await Tool.RunAsync("qemu-img", "convert", "-f", "raw", (await site.Cluster.StatusAsync(disk, "endpoint.uri"))!, file)).EnsureSuccess();
+        (await Tool.RunAsync("qemu-img", "convert", "-f", "raw", (await site.Cluster.StatusAsync(disk, "endpoint.uri"))!, file))
+            .EnsureSuccess();
         byte[] content = await File.ReadAllBytesAsync(file);
-        return [.. Enumerable.Range(0, Places).SelectMany(place => content.Skip(place << 20).Take(768 << 10).Distinct()).Select(one => (int)one)];
+        return [.. Enumerable.Range(0, Places).SelectMany(place => content.Skip(place << 20).Take(768 << 10).Distinct())
+            .Select(one => (int)one)];
     }
 
     /// <summary>Runs the operator up to a random write. An agent or colo-backup may die with it.</summary>

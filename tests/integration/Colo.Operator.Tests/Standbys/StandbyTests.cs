@@ -46,7 +46,8 @@ public sealed class StandbyTests : TwoSiteTest
         await ShouldHoldAsync(First, (2, 3));
 
         await First.DoAsync("demote");
-        (await First.CaughtUpAsync()).Workloads[0].AppliedTime!.Value.ToUnixTimeSeconds().ShouldBe(continued[0].Time!.Value.ToUnixTimeSeconds());
+        (await First.CaughtUpAsync()).Workloads[0].AppliedTime!.Value.ToUnixTimeSeconds()
+            .ShouldBe(continued[0].Time!.Value.ToUnixTimeSeconds());
         await Second.GuestAsync("write -P 5 0 64k");
         await Second.DoAsync("demote");
         (await First.CaughtUpAsync()).Workloads[0].HandedOver.ShouldBe(true);
@@ -55,7 +56,8 @@ public sealed class StandbyTests : TwoSiteTest
         (await First.VmAsync(vm => StandbyHold.Of(vm.Metadata) is null)).Spec.Networks[0].Bridge.ShouldBe("br0");
         await First.BackUpAsync();
 
-        string saved = (await First.Snapshots.NamesAsync()).Single(name => name.StartsWith("shop-data.before-standby", StringComparison.Ordinal));
+        string saved = (await First.Snapshots.NamesAsync())
+            .Single(name => name.StartsWith("shop-data.before-standby", StringComparison.Ordinal));
         await First.Snapshots.RestoreAsync(saved, "own");
         await First.Snapshots.GuestAsync("own", "read -P 3 2M 64k");
     }
@@ -78,7 +80,8 @@ public sealed class StandbyTests : TwoSiteTest
         await RefusedAsync("WrongPassword");
 
         await Second.StartBackupAsync("the-password-of-the-test");
-        await Second.StatusAsync(status => status.Workloads is [{ AppliedTime: not null, Reason: "BridgeNotAllowed" }, { Reason: "NameTaken" }]);
+        await Second.StatusAsync(
+            status => status.Workloads is [{ AppliedTime: not null, Reason: "BridgeNotAllowed" }, { Reason: "NameTaken" }]);
         await RefusedAsync("the bridge br7 is not allowed");
 
         await Second.SendAsync(HttpMethod.Patch, $"{Site.Api}/standbys/{Site.Name}", "{'spec': {'bridges': null}}");
@@ -119,7 +122,8 @@ public sealed class StandbyTests : TwoSiteTest
         await Second.StopBackupAsync();
         await First.GuestAsync("write -P 2 1M 64k");
         await First.BackUpAsync();
-        Array.ForEach(first, gone => File.Delete(Path.Combine(Target, gone.Backup!.Reference!.Insert(gone.Backup.Reference.LastIndexOf('/'), "/snapshots"))));
+        Array.ForEach(first, gone =>
+            File.Delete(Path.Combine(Target, gone.Backup!.Reference!.Insert(gone.Backup.Reference.LastIndexOf('/'), "/snapshots"))));
         await Second.StartBackupAsync("the-password-of-the-test");
         await Second.CaughtUpAsync();
 
@@ -180,7 +184,8 @@ public sealed class StandbyTests : TwoSiteTest
         await First.SendAsync(HttpMethod.Patch, Lease, "{'spec': {'renewTime': '2020-01-01T00:00:00.000000Z'}}");
         await First.SendAsync(HttpMethod.Patch, $"{Site.Api}/protectedvirtualmachines/shop", "{'spec': {'running': true}}");
         await First.StartOperatorAsync();
-        VmStatus held = (await First.VmAsync(vm => vm.Status?.Message.Contains("TargetUnavailable", StringComparison.Ordinal) == true)).Status!;
+        VmStatus held = (await First.VmAsync(vm => vm.Status?.Message.Contains("TargetUnavailable", StringComparison.Ordinal) == true))
+            .Status!;
         held.Record.Term.ShouldBe(0);
         await First.Cluster.Admin.OutputAsync(held.Message.Split("kubectl ")[1].Split(' '));
         await First.VmAsync(vm => vm.Status?.Record.Primary is not null);
