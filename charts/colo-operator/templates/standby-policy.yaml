@@ -44,4 +44,42 @@ metadata:
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
+---
+# A tenant could otherwise add workloads to a Standby, or choose the term of a promotion. An administrator may restore these marks.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-marks
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [colo.dev]
+        apiVersions: ["*"]
+        operations: [CREATE, UPDATE]
+        resources: [replicatedvolumes, replicatedvolumesnapshots, protectedvirtualmachines]
+  matchConditions:
+    {{- include "colo-operator.writtenByOthers" . | nindent 4 }}
+  variables:
+    - {name: before, expression: "dyn(oldObject == null ? {} : oldObject.metadata.?annotations.orValue({}))"}
+    - {name: after, expression: "dyn(object.metadata.?annotations.orValue({}))"}
+    - {name: holder, expression: "oldObject == null ? '' : oldObject.metadata.?labels[?'colo.dev/standby'].orValue('')"}
+  validations:
+    - expression: >-
+        (object.metadata.?labels[?'colo.dev/standby'].orValue('') == variables.holder
+        && ['standby-state', 'backup-repository', 'promotion', 'promotion-target', 'demoted-in-round'].map(key, 'colo.dev/' + key)
+        .all(key, !(key in variables.after) || (key in variables.before && variables.before[key] == variables.after[key])))
+        || authorizer.group('colo.dev').resource('standbys').namespace('{{ .Release.Namespace }}').check('patch').allowed()
+      reason: Forbidden
+      message: only a user who may patch Standbys changes the label colo.dev/standby, or sets the annotations of a standby
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-marks
+  {{- include "colo-operator.metadata" (list . "operator") | nindent 2 }}
+spec:
+  policyName: {{ $name }}-marks
+  validationActions: [Deny]
 {{- end }}

@@ -8,6 +8,7 @@ internal static class BackupReason
     public const string InvalidRequest = "InvalidRequest";
     public const string OtherNamespace = "OtherNamespace";
     public const string PromotedElsewhere = "PromotedElsewhere";
+    public const string DamagedRepository = "DamagedRepository";
     public const string NoSuchBackup = "NoSuchBackup";
     public const string SourceUnavailable = "SourceUnavailable";
 }

@@ -16,6 +16,9 @@ internal static class StandbyMarks
     /// <summary>Annotation on a volume. <c>TERM-SITE</c> of the promotion by which this cluster has taken over its repository.</summary>
     public const string PromotionAnnotation = "colo.dev/promotion";
 
+    /// <summary>Annotation on a volume. The backup target that has the note of that promotion.</summary>
+    public const string TargetAnnotation = "colo.dev/promotion-target";
+
     /// <summary>Annotation on a volume. The round of its fill when it was demoted. Until the next round it has its own content.</summary>
     public const string DemotionAnnotation = "colo.dev/demoted-in-round";
 

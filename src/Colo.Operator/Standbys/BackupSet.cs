@@ -49,7 +49,7 @@ internal sealed class BackupSet
     /// <summary>The complete sets. A backup with gaps does not count.</summary>
     public static IEnumerable<BackupSet> In(IEnumerable<StoredBackup> backups) =>
         from backup in backups
-        where backup.Unreadable is null
+        where backup.Unreadable is null && IsTime(backup.Snapshot.TimeUnixMilliseconds) && IsTime(backup.CompletedUnixMilliseconds)
         let workload = WorkloadKey.Of(backup)
         where workload is not null
         let tags = backup.Tags
@@ -58,6 +58,9 @@ internal sealed class BackupSet
         let members = all.DistinctBy(DiskOf, StringComparer.Ordinal).ToArray()
         where members.All(member => (member.Tags.GroupSize is [_, ..] size ? size : "1") == $"{members.Length}")
         select new BackupSet(members);
+
+    /// <summary>The state of a claim that has left its group.</summary>
+    public static BackupSet Alone(StoredBackup backup) => new([backup]);
 
     /// <summary>Identifies a member across sets. The volume of a claim has another name in each cluster.</summary>
     public static string DiskOf(StoredBackup backup) => backup.Tags.Vm.Length > 0 ? backup.Tags.Volume : backup.Tags.ClaimName;
@@ -74,4 +77,7 @@ internal sealed class BackupSet
             : Order > other.Order);
 
     public IEnumerable<string> Repositories() => Members.Select(member => StoredBackup.RepositoryIn(member.Reference));
+
+    private static bool IsTime(long unixMilliseconds) =>
+        unixMilliseconds > 0 && unixMilliseconds < DateTimeOffset.MaxValue.ToUnixTimeMilliseconds();
 }

@@ -34,6 +34,9 @@ internal sealed class OutageLease(IKubernetes api, OperatorOptions options, Time
     /// <summary>The monotonic time at which this process has learned of an unchecked outage, or null.</summary>
     public long? UncheckedSince => last?.UncheckedSince;
 
+    /// <summary>The time at which that outage ended, as in the annotation.</summary>
+    public string? Outage => last?.Outage;
+
     public bool IsDue => last is not { } renewal || (time.GetUtcNow() - renewal.Time).Duration() >= Interval;
 
     public string Overrule => $"kubectl -n {key.Namespace} annotate lease {Name} {UncheckedAnnotation}-";
@@ -43,14 +46,16 @@ internal sealed class OutageLease(IKubernetes api, OperatorOptions options, Time
     {
         Resource<V1Lease>? found = await leases.FindAsync(key, token);
         DateTimeOffset now = time.GetUtcNow();
-        bool hasGap = found?.Value.Spec?.RenewTime is { } renewed && IsLongAgo(new(renewed.ToUniversalTime()));
-        bool isUnchecked = hasGap || (!isChecked && found?.Metadata.Annotation(UncheckedAnnotation) is not null);
+
+        // Without the Lease, the cluster may have been restored or installed again.
+        bool hasGap = found?.Value.Spec?.RenewTime is not { } renewed || IsLongAgo(new(renewed.ToUniversalTime()));
+        string? outage = hasGap ? $"{now:u}" : isChecked ? null : found!.Metadata.Annotation(UncheckedAnnotation);
         JsonObject lease = new()
         {
             ["metadata"] = new JsonObject
             {
                 ["name"] = Name,
-                ["annotations"] = found is null ? [] : new JsonObject { [UncheckedAnnotation] = isUnchecked ? "true" : null },
+                ["annotations"] = new JsonObject { [UncheckedAnnotation] = outage },
             },
             ["spec"] = new JsonObject
             {
@@ -58,10 +63,10 @@ internal sealed class OutageLease(IKubernetes api, OperatorOptions options, Time
             },
         };
         await (found is null ? leases.CreateAsync(key.Namespace, lease, token) : leases.PatchIfUnchangedAsync(found, lease, null, token));
-        last = new(now, !isUnchecked ? null : hasGap ? time.GetTimestamp() : UncheckedSince ?? time.GetTimestamp());
+        last = new(now, outage, outage is null ? null : hasGap ? time.GetTimestamp() : UncheckedSince ?? time.GetTimestamp());
     }
 
     private bool IsLongAgo(DateTimeOffset then) => (time.GetUtcNow() - then).Duration() > LongestGap;
 
-    private sealed record Renewal(DateTimeOffset Time, long? UncheckedSince);
+    private sealed record Renewal(DateTimeOffset Time, string? Outage, long? UncheckedSince);
 }

@@ -69,7 +69,7 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
             ? string.Join(". ", unready.Take(5)) + (unready.Count > 5 ? $". And {unready.Count - 5} more" : "")
                 + (terms.Count > 0 ? ". To promote the others, use --skip-unready" : "")
             : terms.Count == 0 ? "no VM or claim waits for a promotion"
-            : session.AwaitedListing() is null ? await NoteAsync(targets.Find(standby.Spec.Target)!, terms, request.IsForced, token)
+            : session.AwaitedListing() is null ? await NoteAsync(targets.Find(standby.Spec.Target)!, terms, request, token)
             : null;
         return refusal is null ? Running(terms) : Refused(refusal);
 
@@ -84,6 +84,18 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
         };
     }
 
+    /// <summary>
+    /// A refused promotion may have written notes, which would stop the healthy site. Call this while no request is open. It is repeated
+    /// until the target no longer lists them.
+    /// </summary>
+    public Task WithdrawUnusedAsync(Standby standby, IEnumerable<Unit> units, CancellationToken token) => Task.WhenAll(
+        from unit in units
+        where unit is { HasHeldPart: true, HasFreePart: false }
+        from repository in RepositoriesOf(unit)
+        from note in unit.Notes(repository)
+        where note.Site == standby.Metadata.Uid && unit.Present.All(disk => disk.Volume!.Promotion().Term < note.Term)
+        select targets.Find(standby.Spec.Target)!.PromoteAsync(new() { Repository = repository, Withdraw = $"{note}" }, token));
+
     private static (Promotion Promotion, string? Obstacle) Choose(Standby standby, Unit unit, StandbyRequest request)
     {
         UnitPlanner planner = new(unit, new(standby));
@@ -92,7 +104,7 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
         long rival = noted.Where(one => one.Site != standby.Metadata.Uid).Select(one => one.Term).DefaultIfEmpty().Max();
         Promotion promotion =
             new(Math.Max(Math.Max(term, rival + 1), noted.Select(one => one.Term).DefaultIfEmpty().Max()), standby.Metadata.Uid!);
-        return (promotion, planner.ObstacleToPromotion()
+        return (promotion, planner.ObstacleToPromotion(request)
             ?? (rival >= term && !request.IsForced
                 ? "another cluster has taken it over, and may be running it. Use --force only if that one is gone" : null));
     }
@@ -101,29 +113,29 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
         unit.Sets[0].Repositories().Union(unit.Applied?.Repositories() ?? [], StringComparer.Ordinal);
 
     /// <summary>Two clusters meet at their first common repository, because both go through them in one order.</summary>
-    /// <returns>Why the promotion must not go on. It has then withdrawn the notes that it has written.</returns>
+    /// <param name="terms">Loses the units that the request may skip, if their notes cannot be written.</param>
+    /// <returns>Why the promotion must not go on, or null.</returns>
     private static async Task<string?> NoteAsync(
-        BackupConnection target, Dictionary<Unit, Promotion> terms, bool isForced, CancellationToken token)
+        BackupConnection target, Dictionary<Unit, Promotion> terms, StandbyRequest request, CancellationToken token)
     {
-        List<PromoteBackupRequest> written = [];
         foreach ((string repository, Unit unit) in terms.Keys.SelectMany(RepositoriesOf, (unit, repository) => (repository, unit))
-            .OrderBy(one => one.repository, StringComparer.Ordinal))
+            .OrderBy(one => one.repository, StringComparer.Ordinal).ToList())
         {
             // A repeated request finds its own note, and its workload may already be running.
-            string wanted = $"{terms[unit]}";
-            if (unit.Notes(repository) is [var only] && only == terms[unit])
+            if (!terms.TryGetValue(unit, out Promotion? wanted) || (unit.Notes(repository) is [var only] && only == wanted))
             {
                 continue;
             }
 
-            written.Add(new() { Repository = repository, Withdraw = wanted });
-            PromoteBackupReply reply = await target.PromoteAsync(new() { Repository = repository, Take = wanted }, token);
-            if (reply.Failure is null ? reply.Promotions != wanted : !isForced)
+            PromoteBackupReply reply = await target.PromoteAsync(new() { Repository = repository, Take = $"{wanted}" }, token);
+            if (reply.Failure is null && reply.Promotions != $"{wanted}")
             {
-                await Task.WhenAll(written.Select(note => target.PromoteAsync(note, token)));
-                return reply.Failure is { } failure
-                    ? $"the note of the promotion cannot be written ({failure.Reason}): {BackupConnection.TextOf(failure)}"
-                    : $"another cluster is promoting {unit.Key} at the same time. Ask its administrator before you try again";
+                return $"another cluster is promoting {unit.Key} at the same time. Ask its administrator before you try again";
+            }
+
+            if (reply.Failure is { } failure && !request.IsForced && (!request.SkipsUnready || (terms.Remove(unit) && terms.Count == 0)))
+            {
+                return $"{unit.Key}: the note of its promotion cannot be written ({failure.Reason}): {BackupConnection.TextOf(failure)}";
             }
         }
 

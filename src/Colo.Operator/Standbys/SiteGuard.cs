@@ -22,7 +22,10 @@ internal sealed class SiteGuard(
     CollectorRegistry registry,
     TimeProvider time) : IControllerSource, IReconciler, ISiteHolds, IVolumeInput, IVolumeCondition
 {
-    /// <summary>Annotation on a volume. If you set it to <c>true</c>, VMs and pods start although another cluster may run them.</summary>
+    /// <summary>
+    /// Annotation on a volume. If you set it to <c>true</c>, VMs and pods start although another cluster may run them. With
+    /// <c>unchecked</c>, they only do not wait for the backup target after an outage. Use that if the way to the target needs them.
+    /// </summary>
     public const string IgnoreAnnotation = "colo.dev/ignore-promotion";
 
     private const int LooksOfTarget = 8;
@@ -41,6 +44,10 @@ internal sealed class SiteGuard(
 
     public string Type => ConditionType.Superseded;
 
+    private bool IsInformed => outage.IsCurrent && snapshots.Synced.IsCompleted;
+
+    private string CheckedMessage => $"its backup target has been read since the outage that ended at {outage.Outage}";
+
     public IEnumerable<ControllerDefinition> DefineControllers() =>
         targets.All.Count == 0 ? [] : [ControllerDefinition.OfPasses("siteguard", this, OutageRecheck)];
 
@@ -49,20 +56,24 @@ internal sealed class SiteGuard(
     public ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token)
     {
         VolumeCondition? hold = Judge(session.Volume);
-        if (hold is null || (hold.Reason == ConditionReason.Unchecked && !outage.IsCurrent))
+        VolumeCondition? published = hold is null ? CheckedCondition(session.Volume)
+            : hold.Reason == ConditionReason.Unchecked && !IsInformed
+                ? session.Volume.Value.Status?.Conditions.FirstOrDefault(c => c.Type == Type)
+            : hold;
+        if (published is null)
         {
             obeyed.TryRemove(session.Volume.Key, out _);
         }
         else
         {
-            obeyed[session.Volume.Key] = hold;
+            obeyed[session.Volume.Key] = published;
         }
 
         return new(request with { SiteHold = hold?.Message });
     }
 
     public VolumeCondition? Of(ObjectKey volume, VolumeCondition? before, ReplicatedVolumeStatus status) =>
-        obeyed.GetValueOrDefault(volume) ?? (before is null ? null : Condition("False", ConditionReason.AsExpected, ""));
+        obeyed.GetValueOrDefault(volume) ?? (before is null ? null : Condition(holds: false, ConditionReason.AsExpected, ""));
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
@@ -76,10 +87,10 @@ internal sealed class SiteGuard(
         foreach (((ObjectKey Volume, string Target) place, Resource<ReplicatedVolume> volume) in wanted)
         {
             Look look = looks.GetOrAdd(place, _ => new(volume.Repository()));
-            if (look.Running.IsCompleted
-                && (!IsChecked(place) || look.BegunAt is not { } begun || time.GetElapsedTime(begun) > LookInterval))
+            if (look.Running.IsCompleted && (!IsChecked(place) || look.BegunAt is not { } begun
+                || time.GetElapsedTime(begun) > (look.Failure is null ? LookInterval : LookInterval / 6)))
             {
-                look.Running = LookAsync(look, targets.Find(place.Target)!, place.Volume, token);
+                look.Running = LookAsync(look, targets.Find(place.Target)!, volume, token);
             }
         }
 
@@ -92,7 +103,7 @@ internal sealed class SiteGuard(
         if (volume.Holder() is { } standby)
         {
             return Condition(
-                "False", ConditionReason.Standby, $"the volume {volume.Key.Name} waits until the Standby {standby} is promoted");
+                holds: false, ConditionReason.Standby, $"the volume {volume.Key.Name} waits until the Standby {standby} is promoted");
         }
 
         if (targets.All.Count == 0 || volume.Metadata.Annotation(IgnoreAnnotation) == "true")
@@ -107,16 +118,18 @@ internal sealed class SiteGuard(
         if (noted.Any(one => one is null ? wasSuperseded : volume.Promotion().IsSupersededBy(one)) || (wasSuperseded && names.Length == 0))
         {
             return Condition(
-                "True",
+                holds: true,
                 ConditionReason.PromotedElsewhere,
                 "another cluster has taken this workload over. To follow that cluster, apply a Standby here and run `kubectl colo standby "
                 + "demote`. To start a second instance here, run: "
                 + $"kubectl -n {volume.Key.Namespace} annotate rvol {volume.Key.Name} {IgnoreAnnotation}=true");
         }
 
-        return names.FirstOrDefault(target => !outage.IsCurrent || !IsChecked((volume.Key, target))) is { } unread
+        return volume.Metadata.Annotation(IgnoreAnnotation) == "unchecked" ? null
+            : !snapshots.Synced.IsCompleted ? Condition(holds: null, ConditionReason.Unchecked, "the operator is starting")
+            : names.FirstOrDefault(target => !outage.IsCurrent || !IsChecked((volume.Key, target))) is { } unread
             ? Condition(
-                "Unknown",
+                holds: null,
                 ConditionReason.Unchecked,
                 $"the site has had an outage, and a standby may have taken over. The backup target {unread} has not been read since"
                 + $"{(looks.GetValueOrDefault((volume.Key, unread))?.Failure is { } failure ? $" ({failure})" : "")}. "
@@ -124,22 +137,31 @@ internal sealed class SiteGuard(
             : null;
     }
 
+    /// <summary>A restored snapshot has no status yet, and a promoted volume may have no backup of its own.</summary>
     private string[] TargetsOf(Resource<ReplicatedVolume> volume) =>
     [
-        .. snapshots.OfVolume(volume.Key).Select(snapshot => snapshot.Value.Status?.Backup)
-            .Where(backup => backup is { Reference: not null } && targets.Find(backup.Target) is not null)
-            .Select(backup => backup!.Target!).Distinct(StringComparer.Ordinal),
+        .. snapshots.OfVolume(volume.Key).Select(snapshot => snapshot.Value)
+            .Where(snapshot => snapshot.Status?.Backup?.Reference is not null || volume.Value.Status?.AdoptedUid is not null)
+            .Select(snapshot => snapshot.Spec.BackupTarget).Append(volume.Metadata.Annotation(StandbyMarks.TargetAnnotation))
+            .Where(target => targets.Find(target) is not null).OfType<string>().Distinct(StringComparer.Ordinal),
     ];
 
-    private bool IsChecked((ObjectKey Volume, string Target) place) =>
-        outage.UncheckedSince is not { } since || looks.GetValueOrDefault(place)?.NotedAt >= since;
+    /// <summary>Lets a later leader start this volume at once, although the target of another one still fails.</summary>
+    private VolumeCondition? CheckedCondition(Resource<ReplicatedVolume> volume) =>
+        outage.UncheckedSince is not null && TargetsOf(volume) is [_, ..] names && names.All(target => IsChecked((volume.Key, target)))
+            ? Condition(holds: false, ConditionReason.AsExpected, CheckedMessage)
+            : null;
 
-    private async Task LookAsync(Look look, BackupConnection target, ObjectKey volume, CancellationToken token)
+    private bool IsChecked((ObjectKey Volume, string Target) place) =>
+        outage.UncheckedSince is not { } since || looks.GetValueOrDefault(place)?.NotedAt >= since
+        || cluster.Volume(place.Volume)?.Value.Status?.Conditions.Any(c => c.Type == Type && c.Message == CheckedMessage) == true;
+
+    private async Task LookAsync(Look look, BackupConnection target, Resource<ReplicatedVolume> volume, CancellationToken token)
     {
         long begun = (look.BegunAt = time.GetTimestamp()).Value;
         using SemaphoreHold hold = await SemaphoreHold.TakeAsync(slots.GetOrAdd(target.Target, _ => new(LooksOfTarget)), token);
         PromoteBackupReply reply = await target.PromoteAsync(new() { Repository = look.Repository }, CancellationToken.None);
-        string? before = HoldOf(volume);
+        string? before = HoldOf(volume.Key);
         look.Failure = reply.Failure?.Reason;
         if (reply.Failure is null)
         {
@@ -147,9 +169,16 @@ internal sealed class SiteGuard(
             look.NotedAt = begun;
         }
 
-        if (HoldOf(volume) != before)
+        if (HoldOf(volume.Key) != before || (outage.UncheckedSince is not null && reply.Failure is null))
         {
-            volumes.Add(volume);
+            volumes.Add(volume.Key);
+        }
+
+        // A promotion that was forced without the target has no note yet. The next look repeats a failed call.
+        if (reply.Failure is null && volume.Metadata.Annotation(StandbyMarks.TargetAnnotation) == target.Target
+            && volume.Promotion() is { Term: > 0 } own && look.Noted!.All(other => other.Term < own.Term))
+        {
+            await target.PromoteAsync(new() { Repository = look.Repository, Take = $"{own}" }, CancellationToken.None);
         }
     }
 
@@ -167,8 +196,8 @@ internal sealed class SiteGuard(
         shown = held;
     }
 
-    private VolumeCondition Condition(string status, string reason, string message) =>
-        new() { Type = Type, Status = status, Reason = reason, Message = message };
+    private VolumeCondition Condition(bool? holds, string reason, string message) =>
+        new() { Type = Type, Status = holds?.ToString() ?? "Unknown", Reason = reason, Message = message };
 
     /// <summary>The times are monotonic. That of a result is the start of its call.</summary>
     private sealed class Look(string repository)

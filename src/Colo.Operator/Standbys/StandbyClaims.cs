@@ -95,12 +95,17 @@ internal sealed class StandbyClaims(IKubernetes api, StorageWatch storage, Opera
         return null;
     }
 
-    private static SnapshotOrigin SnapshotOriginOf(StoredBackup backup) => backup.Tags is var tags && tags.VolumeMode == "Block"
-        ? new("Block", null, tags.StorageClass, AccessModesOf(tags), tags.ClaimLabels)
-        : new("Filesystem", StorageResources.FilesystemOrDefault(tags.Filesystem), tags.StorageClass, AccessModesOf(tags),
+    private static SnapshotOrigin SnapshotOriginOf(StoredBackup backup)
+    {
+        BackupTags tags = backup.Tags;
+        bool isBlock = tags.VolumeMode == "Block";
+        return new(
+            VolumeMode: isBlock ? tags.VolumeMode : new ClaimSpec().VolumeMode,
+            isBlock ? null : StorageResources.FilesystemOrDefault(tags.Filesystem),
+            tags.StorageClass,
+            tags.AccessModes is [_, ..] modes ? modes : "ReadWriteOnce",
             tags.ClaimLabels);
-
-    private static string AccessModesOf(BackupTags tags) => tags.AccessModes is [_, ..] modes ? modes : "ReadWriteOnce";
+    }
 
     private (V1StorageClass? Class, ReplicatedVolumeSpec? Spec, Finding? Lack) ClassOf(StandbySpec spec, StoredBackup backup)
     {

@@ -72,6 +72,8 @@ internal sealed class StandbyController(
         else
         {
             await ExecuteAsync(standby, units, plans, token);
+            await (isOpen || session.AwaitedListing() is not null
+                ? Task.CompletedTask : requests.WithdrawUnusedAsync(standby, units, token));
             answer = running is null ? answer : Progress(running, units, plans, session);
         }
 

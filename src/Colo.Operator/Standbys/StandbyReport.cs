@@ -66,7 +66,8 @@ internal static class StandbyReport
             : followed.FirstOrDefault(one => one.AppliedTime is null) is { } empty
                 ? new(StandbyReason.NoState, $"{empty.Id}: {empty.Message}")
             : followed.FirstOrDefault(one => one.HandedOver != true && now - one.AppliedTime > spec.MaxAge.Value) is { } old
-                ? new(StandbyReason.Behind, $"the state of {old.Id} is from {old.AppliedTime:u}, and spec.maxAge is {spec.MaxAge}")
+                ? new(StandbyReason.Behind,
+                    $"the state of {old.Id} is from {old.AppliedTime:u}, and spec.maxAge is {spec.MaxAge}: {old.Message}")
             : null;
         return new()
         {

@@ -2,6 +2,7 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Colo.Operator.Backups;
 using Colo.Operator.Cluster;
 using Colo.Operator.Options;
 using Colo.Operator.Vms;
@@ -62,14 +63,14 @@ internal sealed class StandbyVms(IKubernetes api, StandbySources sources, Cluste
             ProtectedVirtualMachine vm = definition.ToVm(set.Workloads[0].Namespace, definition.Name);
             string[] disks = [.. set.Members.Select(BackupSet.DiskOf).Order(StringComparer.Ordinal)];
             return definition.Name == set.Workloads[0].Name && vm.VolumeNames().Order(StringComparer.Ordinal).SequenceEqual(disks)
-                && disks.All(definition.Volumes.ContainsKey)
+                && disks.All(disk => definition.Volumes.GetValueOrDefault(disk) is not null)
                     ? (Mapped(vm, definition, standby, set), [.. vm.Spec.AllDisks.Select(disk => VolumeOf(vm, disk, definition, standby))])
                     : throw new InvalidDataException("it has another name or other disks than its backup");
         }
         catch (InvalidDataException e)
         {
             sources.Reject(set.Members[0].Reference,
-                new() { Reason = "DamagedRepository", Message = $"the VM's definition is unusable: {e.Message}" });
+                new() { Reason = BackupReason.DamagedRepository, Message = $"the VM's definition is unusable: {e.Message}" });
             return null;
         }
     }

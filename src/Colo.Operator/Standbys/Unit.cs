@@ -27,6 +27,12 @@ internal sealed record Unit(IReadOnlyList<WorkloadKey> Workloads, IReadOnlyList<
     /// <summary>Why it could not start here. It is followed nevertheless.</summary>
     public Finding? Lack { get; init; }
 
+    /// <summary>Why the target may have a newer state than the sets, or null.</summary>
+    public string? Doubt { get; init; }
+
+    /// <summary>Some of its claims have newer backups, which are not of the whole group.</summary>
+    public bool AwaitsGroup { get; init; }
+
     /// <summary>The promotions in the target, by repository.</summary>
     public Func<string, Promotion[]> Notes { get; init; } = _ => [];
 

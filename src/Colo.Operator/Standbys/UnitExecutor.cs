@@ -58,6 +58,11 @@ internal sealed class UnitExecutor(
         {
             return e.Reason == SnapshotRefusal.RecordChanged ? null : new(StandbyReason.VolumeNotReady, e.Message);
         }
+        catch (Exception e) when (e is not OperationCanceledException)
+        {
+            // A tenant of the other cluster has written the input. It must not stop the other workloads.
+            return new(StandbyReason.WriteFailed, $"its objects cannot be made from its backup: {e.Message}");
+        }
     }
 
     private static JsonObject Label(string? standby) => new() { [StandbyHold.Label] = standby };
@@ -170,12 +175,14 @@ internal sealed class UnitExecutor(
             }
         }
 
-        await Task.WhenAll(release.Disks.Select(disk => MarkAsync(
-            volumes,
-            disk.Volume!,
-            Label(null),
-            new() { [StandbyMarks.PromotionAnnotation] = $"{release.Promotion}", [StandbyMarks.DemotionAnnotation] = null },
-            token)));
+        JsonObject marks = new()
+        {
+            [StandbyMarks.PromotionAnnotation] = $"{release.Promotion}",
+            [StandbyMarks.TargetAnnotation] = standby.Spec.Target,
+            [StandbyMarks.DemotionAnnotation] = null,
+        };
+        await Task.WhenAll(
+            release.Disks.Select(disk => MarkAsync(volumes, disk.Volume!, Label(null), (JsonObject)marks.DeepClone(), token)));
         return null;
     }
 }

@@ -31,16 +31,18 @@ internal sealed class UnitObserver(
     {
         Resource<ReplicatedVolume>[] volumes = [.. cluster.Volumes];
         Disk[] held = [.. volumes.Where(volume => volume.Holder() == standby.Metadata.Name).Select(volume => DiskAt("", volume.Key))];
-        BackupSet[] applied = [.. BackupSet.In(held.SelectMany(disk => disk.States, (_, state) => state.Backup))];
+        BackupSet[] applied = [.. BackupSet.In(held.SelectMany(StatesOf))];
 
         // A promotion that is under way, or whose target fails, is known only from its volumes.
         IEnumerable<StoredBackup> begun = volumes
             .Where(volume => volume.Holder() == standby.Metadata.Name || volume.Promotion().Site == standby.Metadata.Uid)
-            .Select(StandbyMarks.StateOf).OfType<StoredBackup>();
+            .Select(volume => StandbyMarks.StateOf(volume) is { } backup && Describes(backup, volume.Key) ? backup : null)
+            .OfType<StoredBackup>();
         ILookup<WorkloadKey, BackupSet> states =
             applied.SelectMany(set => set.Workloads, (set, key) => (set, key)).ToLookup(p => p.key, p => p.set);
         ILookup<string?, Resource<ReplicatedVolume>> byClaim = volumes.Where(volume => volume.Key.Namespace == options.Namespace)
             .ToLookup(volume => volume.Metadata.Annotation(DriverMarks.ClaimAnnotation), StringComparer.Ordinal);
+        ILookup<WorkloadKey?, StoredBackup> handOvers = listed.Backups.Where(b => b.Tags.HandedOver.Length > 0).ToLookup(WorkloadKey.Of);
         Dictionary<ObjectKey, WorkloadKey> owners = [];
         return
         [
@@ -57,7 +59,6 @@ internal sealed class UnitObserver(
             HashSet<string> repositories = [.. members.Select(member => StoredBackup.RepositoryIn(member.Reference))];
             unit = unit with
             {
-                Applied = state,
                 Vm = vm,
                 Disks =
                 [
@@ -66,6 +67,12 @@ internal sealed class UnitObserver(
                 ],
                 Notes = repository => Promotion.ParseAll(listed.Promotions.GetValueOrDefault(repository)),
                 FailureOf = sources.FailureOf,
+            };
+            unit = unit with
+            {
+                Applied = state
+                    ?? (unit is { IsVm: false, Disks: [var only] } ? StatesOf(only).Select(BackupSet.Alone).FirstOrDefault() : null),
+                Doubt = DoubtOf(unit, listed, unit.Workloads.SelectMany(key => handOvers[key])),
             };
             return unit with { Conflict = NotServed(unit) ?? ConflictOf(standby, unit, repositories, owners) };
 
@@ -133,6 +140,22 @@ internal sealed class UnitObserver(
 
         bool IsOwn(Disk disk) => disk.Volume!.Holder() == name || repositories.Contains(disk.Volume!.Repository());
     }
+
+    /// <summary>The backup of a demotion must not be missed, because the other cluster believes that nothing is lost.</summary>
+    private static string? DoubtOf(Unit unit, ListBackupsReply listed, IEnumerable<StoredBackup> handOvers) =>
+        handOvers.Any(backup => backup.Snapshot.TimeUnixMilliseconds > unit.Sets[0].Order)
+            ? "the backup of its demotion is incomplete. Wait until the demotion is done"
+        : unit.Sets[0].Repositories().Select(listed.Skipped.GetValueOrDefault).FirstOrDefault(one => one is not null) is { } failure
+            ? $"one of its backups cannot be listed ({failure.Reason}), and may be the newest"
+        : null;
+
+    private IEnumerable<StoredBackup> StatesOf(Disk disk) =>
+        disk.States.Select(state => state.Backup).Where(backup => Describes(backup, disk.Key));
+
+    /// <summary>An annotation speaks only for its own volume. A tenant must not name the claim of another.</summary>
+    private bool Describes(StoredBackup backup, ObjectKey volume) =>
+        backup.Tags.Vm.Length > 0
+            ? backup.Tags.Volume == volume.Name : backup.Tags.ClaimName.Length > 0 && volume.Namespace == options.Namespace;
 
     private Finding? NotServed(Unit unit)
     {

@@ -14,11 +14,12 @@ internal sealed partial class UnitPlanner
         || (unit.Present.Any() && unit.Present.All(disk => disk.Volume!.HasOwnContent()));
 
     /// <summary>Why a promotion could not start it, or null.</summary>
-    public string? ObstacleToPromotion() =>
+    public string? ObstacleToPromotion(StandbyRequest request) =>
         (unit.Conflict ?? unit.Lack)?.Message
         ?? (KeepsContent ? null
             : unit.Applied is null ? "this cluster has no complete state of it yet"
             : unit.IsVm && unit.Vm is null ? "its VM is missing, and is being created again"
+            : unit.Doubt is { } doubt && request is { AsIs: false, IsForced: false } ? $"{doubt}. To use the applied state, add --as-is"
             : null);
 
     /// <summary>The term of the state that a promotion would continue. It takes the next one.</summary>
@@ -27,12 +28,9 @@ internal sealed partial class UnitPlanner
 
     private UnitPlan Promote()
     {
-        Disk[] kept =
-            [.. unit.Present
-                .Where(disk => unit.Vm is null ? disk.Content is not null || disk.Volume!.HasOwnContent() : unit.IsDiskOfVm(disk))];
         if (KeepsContent)
         {
-            return Release(kept);
+            return Release([.. unit.Present.Where(disk => unit.Vm is null ? ContinuesRelease(disk) : unit.IsDiskOfVm(disk))]);
         }
 
         bool isAsIs = context.Request!.AsIs || (context.Request.IsForced && context.AwaitedListing is not null);
@@ -65,6 +63,12 @@ internal sealed partial class UnitPlanner
             ? plan : plan with { Message = $"{plan.Message}. To use the applied state, promote with --as-is" };
     }
 
+    /// <summary>A claim that has just joined the group may have a later state than those that were released.</summary>
+    private bool ContinuesRelease(Disk disk) => disk.Volume!.HasOwnContent() || (disk.Content is not null
+        && unit.Present.Any(released => !released.IsHeld && TimeOf(released) == TimeOf(disk)));
+
+    private static long? TimeOf(Disk disk) => StandbyMarks.StateOf(disk.Volume!)?.Snapshot.TimeUnixMilliseconds;
+
     /// <summary>The VM comes last, so it finds all its disks.</summary>
     private UnitPlan Release(Disk[] disks)
     {
@@ -93,18 +97,15 @@ internal sealed partial class UnitPlanner
     private UnitPlan? Save()
     {
         Disk[] own = [.. unit.Present.Where(disk => disk.IsHeld && disk.Volume!.HasOwnContent())];
-        if (own.Length == 0 || unit.Present.Any(disk => disk.Round is not null))
-        {
-            return own.FirstOrDefault(disk => disk.Find(disk.SavedName)?.RecordedId() is null && unit.IsCurrent(disk)) is { } late
-                ? SaveAlone(late) : null;
-        }
-
-        if (own.Select(UserOf).FirstOrDefault(user => user is not null) is { } user)
+        Disk[] unsaved = [.. own.Where(disk => disk.Find(disk.SavedName)?.RecordedId() is null)];
+        if (unsaved.Select(UserOf).FirstOrDefault(user => user is not null) is { } user)
         {
             return new(WorkloadPhase.HandingOver, user);
         }
 
-        Disk[] group = [.. own.Where(disk => !unit.IsVm || unit.IsDiskOfVm(disk))];
+        // Once a round has begun on the group, only a deleted snapshot is taken again.
+        Disk[] demoted = [.. unit.Present.Where(disk => unit.IsVm ? unit.IsDiskOfVm(disk) : disk.Volume!.DemotionRound() is not null)];
+        Disk[] group = demoted.All(own.Contains) ? demoted : [];
         bool uploads = !unit.IsSuperseded;
         if (group.Any(disk => disk.Find(disk.SavedName) is not { } saved || saved.AwaitsCut()
             || (uploads && saved.Value.Spec.BackupTarget is not null && !saved.HasCompleteBackup())))
@@ -114,7 +115,7 @@ internal sealed partial class UnitPlanner
             return plan.Reason is null ? plan with { Message = $"its last state is being {(uploads ? "uploaded" : "saved")}" } : plan;
         }
 
-        return own.FirstOrDefault(disk => disk.Find(disk.SavedName)?.RecordedId() is null) is { } detached ? SaveAlone(detached) : null;
+        return unsaved is [var detached, ..] ? SaveAlone(detached) : null;
 
         UnitPlan SaveAlone(Disk disk) => Take(
             WorkloadPhase.HandingOver, [(disk, disk.SavedName)], (_, one) =>

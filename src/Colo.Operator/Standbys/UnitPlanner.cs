@@ -13,6 +13,9 @@ namespace Colo.Operator.Standbys;
 /// </remarks>
 internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
 {
+    private const string AwaitsGroup =
+        "it is ready to be promoted with its group. Its newer backups count when each claim of that group has one";
+
     private WorkloadPhase Phase => unit.Applied is null ? WorkloadPhase.Copying : WorkloadPhase.Following;
 
     /// <summary>The set whose content all its disks have now.</summary>
@@ -142,7 +145,8 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
         if (due.Length == 0)
         {
             return members.FirstOrDefault(one => one.Disk.Content is null).Disk is { } busy ? Await(busy, applying)
-                : new(Phase, "it is ready to be promoted") { Step = NeedsDefinition(set) ? new UnitStep.Define(set) : null };
+                : new(Phase, unit.AwaitsGroup ? AwaitsGroup : "it is ready to be promoted") { Step = NeedsDefinition(set)
+                    ? new UnitStep.Define(set) : null };
         }
 
         // A round completes only on all copies. With a node away, the disks keep the state that can be promoted.

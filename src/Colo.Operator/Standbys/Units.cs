@@ -16,20 +16,24 @@ internal static class Units
             .GroupBy(pair => pair.key, pair => pair.set).ToDictionary(same => same.Key, NewestFirst);
         HashSet<WorkloadKey> open = [.. byWorkload.Where(one => IsSelected(spec, one.Key, one.Value[0])).Select(one => one.Key)];
 
-        // A single backup of a claim must not tear it from its group.
+        // A single backup of a claim must not tear it from its group. A group ends when each member has a newer backup.
         List<Unit> units = [];
-        foreach (BackupSet newest in byWorkload.Values.Select(own => own.Find(set => set.IsGroup) ?? own[0])
-            .OrderByDescending(set => set.Order))
+        foreach (BackupSet newest in byWorkload.Values.Select(own => own.Find(Binds) ?? own[0]).OrderByDescending(set => set.Order))
         {
             if (newest.Only(open.Contains) is { Workloads: var keys })
             {
                 open.ExceptWith(keys);
                 IEnumerable<BackupSet> whole = byWorkload[keys[0]].Where(set => keys.All(set.Workloads.Contains));
-                units.Add(new(keys, [.. whole.Select(set => set.Only(keys.Contains)!).DistinctBy(set => set.Id, StringComparer.Ordinal)]));
+                units.Add(new(keys, [.. whole.Select(set => set.Only(keys.Contains)!).DistinctBy(set => set.Id, StringComparer.Ordinal)])
+                {
+                    AwaitsGroup = keys.Any(key => byWorkload[key][0].IsNewerThan(newest)),
+                });
             }
         }
 
         return units;
+
+        bool Binds(BackupSet set) => set.IsGroup && set.Workloads.Any(key => !byWorkload[key][0].IsNewerThan(set));
     }
 
     /// <summary>Sets of different repositories are compared by time, so the order is not transitive. This needs no such order.</summary>

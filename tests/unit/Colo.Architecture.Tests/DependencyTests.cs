@@ -45,7 +45,7 @@ public sealed class DependencyTests
             "Imports", "VmSnapshots", "Backups Reports Ui Uploads", "Doctor Setup Shell Snapshots",
             "Nodes Restores Site Standbys VmAccess Vms Volumes", "Installation", "Manifests Output",
         ],
-        ["Colo.Contracts"] = ["Snapshots", "Vms", "Certificates Fields Nodes Protocol Record"],
+        ["Colo.Contracts"] = ["Standbys", "Snapshots", "Vms", "Certificates Fields Nodes Protocol Record"],
         ["Colo.Control"] = ["Forecast", "Vms", "Execution Snapshots", "Planning", "Agents"],
         ["Colo.Fronts"] = ["Guests Pods", "Links"],
         ["Colo.Kubernetes"] = ["Controllers", "Leadership Writing", "Client Informers", "Reading", "Requests", "Connection Objects"],

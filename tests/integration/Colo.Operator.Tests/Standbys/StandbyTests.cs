@@ -1,5 +1,7 @@
 using Colo.Contracts;
 using Colo.Control;
+using Colo.Testing;
+using Colo.Testing.Kube;
 
 namespace Colo.Operator.Tests.Standbys;
 
@@ -162,7 +164,7 @@ public sealed class StandbyTests : TwoSiteTest
         Site loser = answers[1].Step == StandbyStep.Done ? rivals[0] : rivals[1];
         (await loser.AskAsync("promote")).Message.ShouldContain("another cluster has taken it over");
         StandbyHold.Of((await loser.VmAsync(_ => true)).Metadata).ShouldBe(Site.Name);
-        FilesInTarget().Count(file => file.Contains("/promotions/", StringComparison.Ordinal)).ShouldBe(2, "one note for each disk");
+        Notes().Length.ShouldBe(2, "one note for each disk");
     }
 
     [Fact, Trait("Run", "rare")]
@@ -190,11 +192,67 @@ public sealed class StandbyTests : TwoSiteTest
         await First.Cluster.Admin.OutputAsync(held.Message.Split("kubectl ")[1].Split(' '));
         await First.VmAsync(vm => vm.Status?.Record.Primary is not null);
 
-        // The first upload makes up for the note.
+        // The new site makes up for the note, without a backup.
         await Task.WhenAll(First.StartBackupAsync("the-password-of-the-test"), Second.StartBackupAsync("the-password-of-the-test"));
-        await Second.BackUpAsync();
+        await Eventually.TrueAsync(() => Notes().Length == 2, "each disk has its note");
         await First.Snapshots.ReasonAsync((await First.BeginBackupAsync(["shop-root"], vm: null))[0], "PromotedElsewhere");
     }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_promotion_that_fails_at_its_second_note_takes_the_first_back()
+    {
+        await First.CreateVmAsync();
+        await First.BackUpAsync();
+        await Second.FollowAsync();
+        await Second.CaughtUpAsync();
+        string last = Directory.GetDirectories(Path.Combine(Target, Site.Namespace)).Max(StringComparer.Ordinal)!;
+        await File.WriteAllTextAsync(Path.Combine(last, "promotions"), "no folder");
+
+        (await Second.AskAsync("promote")).Step.ShouldBe(StandbyStep.Refused);
+
+        await Eventually.TrueAsync(() => Notes().Length == 0, "no note is left");
+        File.Delete(Path.Combine(last, "promotions"));
+        await First.BackUpAsync();
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_disk_that_has_left_the_VM_does_not_cost_a_planned_move_its_last_writes()
+    {
+        await First.CreateVmAsync();
+        await First.BackUpAsync();
+        await Task.WhenAll(First.FollowAsync(), Second.FollowAsync());
+        await Second.CaughtUpAsync();
+        await First.SendAsync(
+            HttpMethod.Patch, $"{Site.Api}/protectedvirtualmachines/shop", "{'spec': {'disks': [{'name': 'root', 'size': '8Mi'}]}}");
+        await First.DoAsync("demote");
+        await Second.DoAsync("promote");
+
+        await Second.Snapshots.GuestAsync("shop-root", "write -P 7 0 64k");
+        await Second.DoAsync("demote");
+        await First.DoAsync("promote");
+
+        await First.Snapshots.GuestAsync("shop-root", "read -P 7 0 64k");
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_tenant_cannot_add_a_volume_to_a_standby()
+    {
+        await First.Cluster.Admin.OutputAsync("create", "role", "own", "--verb=*", "--resource=replicatedvolumes.colo.dev");
+        await First.Cluster.Admin.OutputAsync("create", "rolebinding", "own", "--role=own", "--user=tenant");
+        await First.SendAsync(
+            HttpMethod.Post,
+            "/apis/colo.dev/v1alpha1/namespaces/default/replicatedvolumes",
+            "{'apiVersion': 'colo.dev/v1alpha1', 'kind': 'ReplicatedVolume', 'metadata': {'name': 'v'}, 'spec': {'size': '8Mi'}}");
+
+        (await AsTenantAsync("annotate", "colo.dev/ignore-promotion=unchecked")).EnsureSuccess();
+        (await AsTenantAsync("label", "colo.dev/standby=main")).Error.ShouldContain("only a user who may patch Standbys");
+        (await AsTenantAsync("annotate", "colo.dev/promotion=9-x")).Error.ShouldContain("only a user who may patch Standbys");
+
+        async Task<ToolResult> AsTenantAsync(string verb, string mark) => await Tool.RunAsync(
+            await KubePrograms.PathOfAsync("kubectl"), "--kubeconfig", First.Cluster.Admin.Kubeconfig, "--as=tenant", verb, "rvol/v", mark);
+    }
+
+    private string[] Notes() => [.. FilesInTarget().Where(file => file.Contains("/promotions/", StringComparison.Ordinal))];
 
     /// <param name="patterns">The pattern of the first 64 KiB of each MiB.</param>
     private static Task ShouldHoldAsync(Site site, params (int Mebibyte, int Pattern)[] patterns) =>
