@@ -547,6 +547,7 @@ spec:
               unless (
                 max by (namespace, standby, workload) (last_over_time(colo_standby_applied_timestamp_seconds[15m]))
                 - max by (namespace, standby, workload) (last_over_time(colo_standby_proven_timestamp_seconds[15m])) <= 8 * 86400)
+              unless on (namespace, standby, workload) colo_standby_drill_excluded
               unless on (namespace, standby, workload) (colo_standby_drill_failed == 1
                 and on (namespace, standby) ALERTS{alertname="ColoStandbyDrillFailed", alertstate="firing"}))
           for: 26h

@@ -4,6 +4,7 @@ using Colo.Backup.Restic;
 using Colo.Backup.Restores;
 using Colo.Backup.Retention;
 using Colo.Backup.Service;
+using Colo.Backup.Sources;
 using Colo.Backup.Stores;
 using Colo.Backup.Uploads;
 using Colo.Backup.Work;

@@ -1,6 +1,6 @@
 using System.Buffers;
 using Colo.Backup.Restic;
-using Colo.Backup.Uploads;
+using Colo.Backup.Sources;
 using Colo.Blocks;
 using Colo.Contracts;
 

@@ -1,4 +1,5 @@
 using Colo.Backup.Restic;
+using Colo.Backup.Sources;
 using Colo.Blocks;
 
 namespace Colo.Backup.Uploads;

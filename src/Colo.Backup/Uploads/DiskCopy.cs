@@ -1,5 +1,6 @@
 using System.Collections;
 using Colo.Backup.Restic;
+using Colo.Backup.Sources;
 
 namespace Colo.Backup.Uploads;
 

@@ -2,6 +2,7 @@ using Colo.Backup.Checks;
 using Colo.Backup.Options;
 using Colo.Backup.Restic;
 using Colo.Backup.Retention;
+using Colo.Backup.Sources;
 using Colo.Backup.Stores;
 using Colo.Blocks;
 using Colo.Contracts;

@@ -45,7 +45,8 @@ internal static class ListedFields
         .. Words("""
             access-modes agent-instance agent-stopping agent-storage allow-drain allow-drain-until before-revert bound-through
             check-backup checkpoint claim consistency data-uid failover filesystem given-name group-ids grpc-address keep-backup mac-seed
-            backup-repository demoted-in-round hand-over ignore-promotion importing promotion standby-definition standby-request unchecked
+            backup-repository demoted-in-round hand-over ignore-promotion importing promotion promotion-target standby-definition
+            standby-request unchecked
             ran-before-revert replaced-keeper replication-address replication-network restoring resync revert revert-plan reverting-to
             site-request snapshot-id storage-class switchover trust unconfirmed-volumes verify version vm-disk vm-request vmi volume-mode
             """).Select(name => "colo.dev/" + name),

@@ -65,6 +65,9 @@ internal sealed class SnapshotWatch
 
     public bool IsInstalled => Listed.IsCompleted;
 
+    /// <summary>The cache has all snapshots, or their CRD is missing.</summary>
+    public bool IsKnown { get => field || IsInstalled; private set; }
+
     public IEnumerable<Resource<ReplicatedVolumeSnapshot>> All => informers.SelectMany(informer => informer.List());
 
     public Resource<ReplicatedVolumeSnapshot>? Get(ObjectKey key) =>
@@ -112,7 +115,7 @@ internal sealed class SnapshotWatch
             {
                 // The informer logs any other refusal, and retries. Drains must not wait for that.
                 missed.TrySetResult();
-                return e.Kind == ApiErrorKind.NotFound;
+                return IsKnown = e.Kind == ApiErrorKind.NotFound;
             }
         }
     }

@@ -86,14 +86,17 @@ internal sealed class RequestCheck(BackupTargets targets, TimeProvider time)
 
     /// <summary>
     /// A refused promotion may have written notes, which would stop the healthy site. Call this while no request is open. It is repeated
-    /// until the target no longer lists them.
+    /// until the target no longer lists them. A note under which a backup was made stays, even if its volumes were deleted since.
     /// </summary>
     public Task WithdrawUnusedAsync(Standby standby, IEnumerable<Unit> units, CancellationToken token) => Task.WhenAll(
         from unit in units
+        where standby.Status?.Request is { } last && StandbyRequest.Parse(last.Request) is { Promotes: true } request
+            && (last.Step == StandbyStep.Refused || request.SkipsUnready)
         where unit is { HasHeldPart: true, HasFreePart: false }
         from repository in RepositoriesOf(unit)
         from note in unit.Notes(repository)
         where note.Site == standby.Metadata.Uid && unit.Present.All(disk => disk.Volume!.Promotion().Term < note.Term)
+            && unit.Sets.All(set => set.Term < note.Term)
         select targets.Find(standby.Spec.Target)!.PromoteAsync(new() { Repository = repository, Withdraw = $"{note}" }, token));
 
     private static (Promotion Promotion, string? Obstacle) Choose(Standby standby, Unit unit, StandbyRequest request)

@@ -44,7 +44,7 @@ internal sealed class SiteGuard(
 
     public string Type => ConditionType.Superseded;
 
-    private bool IsInformed => outage.IsCurrent && snapshots.Synced.IsCompleted;
+    private bool IsInformed => outage.IsCurrent && snapshots.IsKnown;
 
     private string CheckedMessage => $"its backup target has been read since the outage that ended at {outage.Outage}";
 
@@ -77,10 +77,9 @@ internal sealed class SiteGuard(
 
     public async ValueTask<ReconcileResult> ReconcileAsync(ObjectKey key, CancellationToken token)
     {
-        await snapshots.Synced.WaitAsync(token);
         Dictionary<(ObjectKey, string), Resource<ReplicatedVolume>> wanted = cluster.Volumes.Where(volume => volume.Holder() is null)
             .SelectMany(volume => TargetsOf(volume).Select(target => KeyValuePair.Create((volume.Key, target), volume))).ToDictionary();
-        bool isChecked = outage.UncheckedSince is not null && wanted.Keys.All(IsChecked);
+        bool isChecked = outage.UncheckedSince is not null && snapshots.IsKnown && wanted.Keys.All(IsChecked);
         await (outage.IsDue || isChecked ? outage.RenewAsync(isChecked, token) : Task.CompletedTask);
         looks.RemoveWhere(look => wanted.GetValueOrDefault(look.Key)?.Repository() != look.Value.Repository);
         obeyed.RemoveWhere(entry => cluster.Volume(entry.Key) is null);
@@ -126,16 +125,25 @@ internal sealed class SiteGuard(
         }
 
         return volume.Metadata.Annotation(IgnoreAnnotation) == "unchecked" ? null
-            : !snapshots.Synced.IsCompleted ? Condition(holds: null, ConditionReason.Unchecked, "the operator is starting")
+            : !snapshots.IsKnown && (!outage.IsCurrent || outage.UncheckedSince is not null)
+                ? Condition(holds: null, ConditionReason.Unchecked, "the operator has not listed the snapshots yet. See its log")
             : names.FirstOrDefault(target => !outage.IsCurrent || !IsChecked((volume.Key, target))) is { } unread
             ? Condition(
                 holds: null,
                 ConditionReason.Unchecked,
                 $"the site has had an outage, and a standby may have taken over. The backup target {unread} has not been read since"
                 + $"{(looks.GetValueOrDefault((volume.Key, unread))?.Failure is { } failure ? $" ({failure})" : "")}. "
-                + $"If no standby was promoted, an administrator can run: {outage.Overrule}")
+                + $"If no standby was promoted, run: {OverruleOf(volume)}")
             : null;
     }
+
+    /// <summary>A volume that was restored from YAML has been away for an unknown time.</summary>
+    private bool AwaitsFirstLook(Resource<ReplicatedVolume>? volume) =>
+        volume?.Value.Status is { AdoptedUid: not null } status && !status.Conditions.Any(c => c.Type == Type && c.Status != "Unknown");
+
+    private string OverruleOf(Resource<ReplicatedVolume> volume) => AwaitsFirstLook(volume)
+        ? $"kubectl -n {volume.Key.Namespace} annotate rvol {volume.Key.Name} {IgnoreAnnotation}=unchecked"
+        : outage.Overrule;
 
     /// <summary>A restored snapshot has no status yet, and a promoted volume may have no backup of its own.</summary>
     private string[] TargetsOf(Resource<ReplicatedVolume> volume) =>
@@ -148,13 +156,16 @@ internal sealed class SiteGuard(
 
     /// <summary>Lets a later leader start this volume at once, although the target of another one still fails.</summary>
     private VolumeCondition? CheckedCondition(Resource<ReplicatedVolume> volume) =>
-        outage.UncheckedSince is not null && TargetsOf(volume) is [_, ..] names && names.All(target => IsChecked((volume.Key, target)))
-            ? Condition(holds: false, ConditionReason.AsExpected, CheckedMessage)
+        (outage.UncheckedSince is not null || AwaitsFirstLook(volume)) && TargetsOf(volume) is [_, ..] names
+        && names.All(target => IsChecked((volume.Key, target)))
+            ? Condition(holds: false, ConditionReason.AsExpected, outage.Outage is null ? "" : CheckedMessage)
             : null;
 
     private bool IsChecked((ObjectKey Volume, string Target) place) =>
-        outage.UncheckedSince is not { } since || looks.GetValueOrDefault(place)?.NotedAt >= since
-        || cluster.Volume(place.Volume)?.Value.Status?.Conditions.Any(c => c.Type == Type && c.Message == CheckedMessage) == true;
+        outage.UncheckedSince is not { } since
+            ? !AwaitsFirstLook(cluster.Volume(place.Volume)) || looks.GetValueOrDefault(place)?.Noted is not null
+            : looks.GetValueOrDefault(place)?.NotedAt >= since
+                || cluster.Volume(place.Volume)?.Value.Status?.Conditions.Any(c => c.Type == Type && c.Message == CheckedMessage) == true;
 
     private async Task LookAsync(Look look, BackupConnection target, Resource<ReplicatedVolume> volume, CancellationToken token)
     {

@@ -33,6 +33,7 @@ internal sealed class StandbySeries
     private readonly ObjectSeries handedOver;
     private readonly ObjectSeries blocked;
     private readonly ObjectSeries drillFailed;
+    private readonly ObjectSeries drillExcluded;
     private ObjectKey[] shown = [];
 
     public StandbySeries(CollectorRegistry registry)
@@ -47,6 +48,7 @@ internal sealed class StandbySeries
         handedOver = metrics.Gauge("colo_standby_handed_over", "1 if the applied state is final, so that its age is no loss", "workload");
         blocked = metrics.Gauge("colo_standby_blocked", "1 if the VM or claim cannot be promoted until you act", "workload");
         drillFailed = metrics.Gauge("colo_standby_drill_failed", "1 if the last drill of the VM or claim has failed", "workload");
+        drillExcluded = metrics.Gauge("colo_standby_drill_excluded", "1 if spec.drill.exclude names it. Otherwise absent", "workload");
     }
 
     /// <summary>Replaces all series.</summary>
@@ -79,6 +81,7 @@ internal sealed class StandbySeries
         handedOver.Show(key, Each(workload => workload.HandedOver == true ? 1 : 0));
         blocked.Show(key, Each(workload => workload.Phase == WorkloadPhase.Blocked ? 1 : 0));
         drillFailed.Show(key, Each(workload => drills[workload.Id].Any(result => result.Reason is not null) ? 1 : 0));
+        drillExcluded.Show(key, Each(workload => standby.Spec.Drill.Covers(workload.Id) ? null : 1));
 
         IEnumerable<(string[], double)> Each(Func<StandbyWorkload, double?> valueOf) =>
             from workload in status.Workloads

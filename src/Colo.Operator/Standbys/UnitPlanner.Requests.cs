@@ -19,6 +19,8 @@ internal sealed partial class UnitPlanner
         ?? (KeepsContent ? null
             : unit.Applied is null ? "this cluster has no complete state of it yet"
             : unit.IsVm && unit.Vm is null ? "its VM is missing, and is being created again"
+            : request.AsIs && unit.Workloads.Except(unit.Applied.Workloads).Select(key => $"{key}").FirstOrDefault() is { } joined
+                ? $"{joined} has no state of this group yet. Wait for it, or add it to spec.exclude"
             : unit.Doubt is { } doubt && request is { AsIs: false, IsForced: false } ? $"{doubt}. To use the applied state, add --as-is"
             : null);
 
@@ -34,7 +36,7 @@ internal sealed partial class UnitPlanner
         }
 
         bool isAsIs = context.Request!.AsIs || (context.Request.IsForced && context.AwaitedListing is not null);
-        if (!isAsIs && context.AwaitedListing is { } awaited)
+        if (!isAsIs && (context.AwaitedListing ?? (context.Request.IsForced ? null : unit.Doubt)) is { } awaited)
         {
             return new(Phase, $"it waits for the newest backups. {awaited}. To use the applied state, promote with --as-is");
         }
@@ -83,6 +85,10 @@ internal sealed partial class UnitPlanner
 
         return disks.Where(disk => disk.IsHeld || disk.Volume!.Promotion() != context.Promotion).ToArray() is [_, ..] held
             ? plan with { Step = new UnitStep.Release(held, context.Promotion) }
+            : unit is { IsVm: false } && unit.Disks.FirstOrDefault(disk => disk.IsHeld) is { } left ? Blocked(new(
+                StandbyReason.PartlyHeld,
+                $"the claim {left.Name} has no state from the time of the others, which are promoted. To promote it as it is, add them to "
+                    + "spec.exclude, and promote again"))
             : unit.Vm?.Holder() is null ? new(WorkloadPhase.Active, "it belongs to this cluster") { IsDone = true }
             : context.AwaitedVm is { } earlier ? plan with { Message = $"it waits for the VM {earlier} (spec.startOrder)" }
             : plan with { Step = new UnitStep.StartVm() };

@@ -14,7 +14,7 @@ namespace Colo.Operator.Standbys;
 internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
 {
     private const string AwaitsGroup =
-        "it is ready to be promoted with its group. Its newer backups count when each claim of that group has one";
+        "it is ready to be promoted with its group. Its newer backups count when each claim of that group has one, or is excluded";
 
     private WorkloadPhase Phase => unit.Applied is null ? WorkloadPhase.Copying : WorkloadPhase.Following;
 

@@ -39,7 +39,8 @@ public sealed class DependencyTests
     private static readonly Dictionary<string, string[]> Layers = new(StringComparer.Ordinal)
     {
         ["Colo.Agent"] = ["Hosting", "Metrics Service", "Network", "Csi Volumes", "Cluster", "Checks Listeners Pools", "Options"],
-        ["Colo.Backup"] = ["Hosting", "Service", "Uploads", "Retention", "Checks", "Restores Work", "Options Restic", "Stores"],
+        ["Colo.Backup"] =
+            ["Hosting", "Service", "Uploads", "Retention", "Checks", "Restores Work", "Sources", "Options Restic", "Stores"],
         ["Colo.Cli"] =
         [
             "Imports", "VmSnapshots", "Backups Reports Ui Uploads", "Doctor Setup Shell Snapshots",

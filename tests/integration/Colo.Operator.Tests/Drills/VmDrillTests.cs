@@ -29,7 +29,9 @@ public sealed class VmDrillTests(KubeApiServerFixture kube) : DrillClusterTest(k
 
         JsonNode pod = kubelet.LastPod.ShouldNotBeNull()["spec"]!;
         ((bool?)pod["hostNetwork"] ?? false).ShouldBeFalse();
-        pod["initContainers"]![0]!["args"]!.AsArray().Select(word => $"{word}").ShouldContain(word => word.Contains("\"networks\":[]"));
+        List<string> arguments = [.. pod["initContainers"]![0]!["args"]!.AsArray().Select(word => $"{word}")];
+        arguments.ShouldNotContain("--pod-network");
+        VolumeDocument.FromJson<VmMachine>(arguments[arguments.IndexOf("--machine") + 1]).Networks.ShouldBeEmpty();
 
         await KubectlAsync(
             "-n", Cluster.Namespace, "patch", "standby/site", "--type=merge", """-p={"spec": {"drill": {"timeout": "12s"}}}""");

@@ -2,6 +2,8 @@ using System.CommandLine;
 using System.Globalization;
 using Colo.Benchmarks.Load;
 using Colo.Benchmarks.Stacks;
+using Colo.Testing;
+using Colo.Testing.Local;
 
 namespace Colo.Benchmarks.Experiments;
 
@@ -28,8 +30,14 @@ internal static class SnapshotCosts
 
     public static Command Create()
     {
-        Dictionary<string, Func<Task>> parts =
-            new() { ["pause"] = PausesAsync, ["writes"] = FirstWritesAsync, ["merge"] = MergeAsync, ["pgbench"] = DatabaseAsync };
+        Dictionary<string, Func<Task>> parts = new()
+        {
+            ["pause"] = PausesAsync,
+            ["writes"] = FirstWritesAsync,
+            ["merge"] = MergeAsync,
+            ["pgbench"] = DatabaseAsync,
+            ["backups"] = BackupsAsync,
+        };
         Argument<string[]> chosen = new("part") { Arity = ArgumentArity.ZeroOrMore, DefaultValueFactory = _ => [.. parts.Keys] };
         chosen.AcceptOnlyFromAmong([.. parts.Keys]);
         Command command = new("snapshots", "Time the pause of a snapshot, and the writes after it") { chosen };
@@ -154,6 +162,44 @@ internal static class SnapshotCosts
             await stack.CheckProtectedAsync();
             Report($"pgbench with {clients} clients: after a snapshot / without, TPS", after, without);
         }
+    }
+
+    /// <summary>A minute with a backup and the deletion of the one before, between two half minutes without any snapshot.</summary>
+    private static async Task BackupsAsync()
+    {
+        const int Clients = 8, MinuteSeconds = 60;
+        const string Target = "local";
+        using Workspace workspace = new(Medium.Disk);
+        StackPlace place = workspace.PlaceFor("claim", 4 * DiskBytes);
+        (MutualTls tls, int port) = (await MutualTls.CreateAsync(place), LoopbackPort.FindFree());
+        await File.WriteAllTextAsync(place.File("password"), "benchmark");
+        await using RunningTool server = RunningTool.Start(
+            Built.Program("Colo.Backup", "colo-backup"),
+            [
+                $"--directory={Directory.CreateDirectory(place.File("target")).FullName}", $"--password-file={place.File("password")}",
+                $"--grpc-listen=127.0.0.1:{port}", $"--nbd-listen=127.0.0.1:{LoopbackPort.FindFree()}", .. tls.BackupArguments,
+            ]);
+        await using DirectoryStack stack = await DirectoryStack.OnClaimAsync(
+            place, tls with { OperatorArguments = [.. tls.OperatorArguments, $"--backup-target={Target}=127.0.0.1:{port}"] });
+        Postgres database = (await stack.WithDatabaseAsync()).Database;
+        await RunAsync(DatabaseSeconds);
+        double before = await RunAsync(MinuteSeconds / 2);
+
+        // The measured backup gets the changes of a whole minute.
+        await stack.TakeSnapshotAsync("former", Target);
+        await RunAsync(MinuteSeconds);
+        Task<double> during = RunAsync(MinuteSeconds);
+        await stack.TakeSnapshotAsync("measured", Target);
+        await stack.DeleteSnapshotAsync("former");
+        during.IsCompleted.ShouldBeFalse("the backup took more than its minute");
+        await during;
+        await stack.DeleteSnapshotAsync("measured");
+        double after = await RunAsync(MinuteSeconds / 2);
+        await stack.CheckProtectedAsync();
+        Report($"pgbench with {Clients} clients: with a backup a minute / without, TPS", [await during], [(before + after) / 2]);
+        Console.WriteLine(string.Create(CultureInfo.InvariantCulture, $"without: {before:F0} before, and {after:F0} afterwards"));
+
+        async Task<double> RunAsync(int seconds) => (await database.RunAsync(stack, Clients, seconds)).Iops;
     }
 
     private static void Report(string what, IReadOnlyList<double> ours, IReadOnlyList<double> reference) => Console.WriteLine(string.Create(

@@ -37,9 +37,11 @@ internal sealed class DirectoryStack : IProtectedStack
 
     public static DirectoryStack OnLocalDisk(StackPlace place) => new(place.Directory, place.LengthBytes, null);
 
-    public static async Task<DirectoryStack> OnClaimAsync(StackPlace place)
+    public static async Task<DirectoryStack> OnClaimAsync(StackPlace place) =>
+        await OnClaimAsync(place, await MutualTls.CreateAsync(place));
+
+    public static async Task<DirectoryStack> OnClaimAsync(StackPlace place, MutualTls tls)
     {
-        MutualTls tls = await MutualTls.CreateAsync(place);
         AgentCluster nodes = new()
         {
             PoolsDirectory = place.Directory,
@@ -75,19 +77,29 @@ internal sealed class DirectoryStack : IProtectedStack
     /// <summary>Runs the load while the claim has a new snapshot. The operator deletes it afterwards.</summary>
     public async Task<T> WithSnapshotAsync<T>(Func<Task<T>> load)
     {
+        await TakeSnapshotAsync("measured");
+        T result = await load();
+        await DeleteSnapshotAsync("measured");
+        return result;
+    }
+
+    /// <summary>Waits until both copies have it, and until its backup is complete if it has a target.</summary>
+    public async Task TakeSnapshotAsync(string name, string? target = null)
+    {
         (AgentCluster nodes, Claim claim) = pod ?? throw new InvalidOperationException("only a claim has snapshots");
-        string[] snapshot = ["--namespace", nodes.Cluster.Namespace, "replicatedvolumesnapshot/measured"];
         await nodes.Cluster.Admin.ApplyAsync($$"""
             apiVersion: colo.dev/v1alpha1
             kind: ReplicatedVolumeSnapshot
-            metadata: {name: measured, namespace: {{nodes.Cluster.Namespace}}}
-            spec: {volume: {{claim.Name}}}
+            metadata: {name: {{name}}, namespace: {{nodes.Cluster.Namespace}}}
+            spec: {volume: {{claim.Name}}, backupTarget: {{target ?? "null"}}}
             """);
-        await nodes.Cluster.Admin.OutputAsync(["wait", "--for=condition=Protected", .. snapshot]);
-        T result = await load();
-        await nodes.Cluster.Admin.OutputAsync(["delete", .. snapshot]);
-        return result;
+        await SnapshotCommandAsync(name, "wait", $"--for=condition={(target is null ? "Protected" : "Ready")}", "--timeout=55s");
     }
+
+    public Task DeleteSnapshotAsync(string name) => SnapshotCommandAsync(name, "delete");
+
+    private Task<string> SnapshotCommandAsync(string name, params string[] command) => pod!.Value.Nodes.Cluster.Admin.OutputAsync(
+        [.. command, "--namespace", pod.Value.Nodes.Cluster.Namespace, $"replicatedvolumesnapshot/{name}"]);
 
     public async Task CheckProtectedAsync()
     {

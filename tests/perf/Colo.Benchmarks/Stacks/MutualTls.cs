@@ -1,15 +1,20 @@
+using Colo.Contracts;
 using Colo.Testing;
 using Colo.Testing.Tls;
 
 namespace Colo.Benchmarks.Stacks;
 
-/// <summary>The arguments that give agents and operator their certificates.</summary>
-internal sealed record MutualTls(IReadOnlyList<string> AgentArguments, IReadOnlyList<string> OperatorArguments)
+/// <summary>The arguments that give agents, operator and colo-backup their certificates.</summary>
+internal sealed record MutualTls(
+    IReadOnlyList<string> AgentArguments, IReadOnlyList<string> OperatorArguments, IReadOnlyList<string> BackupArguments)
 {
     public static async Task<MutualTls> CreateAsync(StackPlace place)
     {
         using TestAuthority authority = new("bench");
-        return new(await IssueAsync(TestAuthority.AgentName), await IssueAsync(TestAuthority.OperatorName));
+        return new(
+            await IssueAsync(TestAuthority.AgentName),
+            await IssueAsync(TestAuthority.OperatorName),
+            await IssueAsync(CertificateNames.Backup));
 
         async Task<string[]> IssueAsync(string name)
         {

@@ -3,7 +3,7 @@ using Colo.Blocks;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 
-namespace Colo.Backup.Uploads;
+namespace Colo.Backup.Sources;
 
 /// <summary>Reads each block of a snapshot from any copy that can read it, and reconnects after a failure. Thread-safe.</summary>
 /// <param name="locations">Returns the copies that the caller has named last.</param>

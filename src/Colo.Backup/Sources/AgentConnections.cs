@@ -3,7 +3,7 @@ using Colo.Contracts;
 using Colo.Hosting;
 using Colo.Nbd.Client;
 
-namespace Colo.Backup.Uploads;
+namespace Colo.Backup.Sources;
 
 /// <summary>Connects to the exports of agents.</summary>
 internal sealed class AgentConnections(TlsOptions tls, CertificateFiles certificates)
