@@ -43,6 +43,7 @@ main() {
   render vm-policy.yaml admission/vm-policy.yaml
   render deletion-policy.yaml admission/deletion-policy.yaml
   render drain-policy.yaml admission/drain-policy.yaml
+  render drill.yaml admission/drill-policy.yaml
   render lost-nodes.yaml lost-nodes/lost-nodes.yaml
   render tls-certmanager.yaml certmanager/certificates.yaml --set tls.mode=certManager
   render podmonitor.yaml monitoring/podmonitor.yaml --set monitoring.podMonitor.enabled=true

@@ -7,3 +7,4 @@ resources:
   - vm-policy.yaml
   - deletion-policy.yaml
   - drain-policy.yaml
+  - drill-policy.yaml

@@ -52,7 +52,8 @@ internal sealed class StandbyClaims(IKubernetes api, StorageWatch storage, Opera
         : new()
         {
             Metadata = DriverVolumes.NewMetadata(volume.Name, ClaimOf(backup)).Deserialize<ObjectMetadata>(VolumeDocument.JsonOptions)!
-                with { Namespace = volume.Namespace },
+                with
+            { Namespace = volume.Namespace },
             Spec = settings,
         };
 

@@ -18,8 +18,12 @@ internal static class StandbyReport
     {
         StandbyWorkload[] all =
             [.. units.SelectMany(one => WorkloadsOf(one.Unit, one.Plan)).OrderBy(one => one.Id, StringComparer.Ordinal)];
-        return new() { Workloads = all, OldestTime = all.Min(one => one.AppliedTime),
-            Conditions = [Ready(spec, all, count, session, now)] };
+        return new()
+        {
+            Workloads = all,
+            OldestTime = all.Min(one => one.AppliedTime),
+            Conditions = [Ready(spec, all, count, session, now)]
+        };
     }
 
     private static IEnumerable<StandbyWorkload> WorkloadsOf(Unit unit, UnitPlan plan) =>

@@ -145,8 +145,11 @@ internal sealed partial class UnitPlanner(Unit unit, UnitContext context)
         if (due.Length == 0)
         {
             return members.FirstOrDefault(one => one.Disk.Content is null).Disk is { } busy ? Await(busy, applying)
-                : new(Phase, unit.AwaitsGroup ? AwaitsGroup : "it is ready to be promoted") { Step = NeedsDefinition(set)
-                    ? new UnitStep.Define(set) : null };
+                : new(Phase, unit.AwaitsGroup ? AwaitsGroup : "it is ready to be promoted")
+                {
+                    Step = NeedsDefinition(set)
+                    ? new UnitStep.Define(set) : null
+                };
         }
 
         // A round completes only on all copies. With a node away, the disks keep the state that can be promoted.

@@ -19,7 +19,7 @@ public sealed class RenderTests
     [InlineData("v1.30.1+k3s1")]
     [InlineData("v1.31.14-gke.2700")]
     public async Task Every_supported_cluster_gets_the_admission_policies(string version) =>
-        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(24);
+        (await ColoChart.TemplateAsync(version)).Count(m => m.Kind == "ValidatingAdmissionPolicy").ShouldBe(25);
 
     [Fact]
     public async Task An_unsupported_cluster_is_refused() =>
@@ -297,7 +297,7 @@ public sealed class RenderTests
             "--set", "monitoring.prometheusRule.disabled={ColoCheckpointTooOld}"))
             .Single(m => m.Kind == "PrometheusRule");
         string[] alerts = [.. rule.Spec["groups"]!.AsArray().SelectMany(g => g!["rules"]!.AsArray()).Select(r => (string)r!["alert"]!)];
-        alerts.Count(alert => alert is not null).ShouldBe(26);
+        alerts.Count(alert => alert is not null).ShouldBe(31);
         alerts.ShouldNotContain("ColoCheckpointTooOld");
     }
 }

@@ -37,7 +37,14 @@ public sealed class UnitsTests
         Reference = $"colo-system/{name}/{time}",
         Snapshot = new() { TimeUnixMilliseconds = time },
         CompletedUnixMilliseconds = time,
-        Tags = new() { Namespace = "colo-system", ClaimNamespace = "shop", ClaimName = name, Group = group, GroupSize = group is ""
-            ? "" : "2" },
+        Tags = new()
+        {
+            Namespace = "colo-system",
+            ClaimNamespace = "shop",
+            ClaimName = name,
+            Group = group,
+            GroupSize = group is ""
+            ? "" : "2"
+        },
     };
 }
