@@ -267,7 +267,7 @@ run() {
     { eng/deps.sh guest; eng/debian-guest/make.sh >/dev/null; }
   [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") != *.VmImportTests.* ]] ||
     { eng/deps.sh hardware; GUEST_HARDWARE=1 eng/vm-guest/make.sh "$results/hardware"; }
-  if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(BackupTests.|VmDeletionTests.|VmImportTests.)* ]]; then
+  if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(BackupTests.|Vm@(Deletion|Import|Standby)Tests.)* ]]; then
     eng/conda-tool.sh weed >/dev/null
     eng/conda-tool.sh restic >/dev/null
   fi

@@ -38,8 +38,13 @@ internal sealed class BackupTarget : IAsyncDisposable
     {
         await ClusterSettings.ScriptAsync("reset.sh", "--with-disks");
         cluster.Nodes.ShouldAllBe(node => !Directory.Exists(node.OnDisk("/var/lib/colo")));
+        await InstallAsync(cluster);
+    }
 
-        // Each node first imports its images again.
+    /// <summary>Installs the release without the target in a new cluster.</summary>
+    public async Task InstallAsync(KubeCluster cluster)
+    {
+        // A node with a new disk first imports its images.
         await Poll.UntilAsync(
             "all nodes have joined",
             async () => (await cluster.Kubectl.JsonAsync("get", "nodes"))["items"]!.AsArray().Count < cluster.Nodes.Count ? "no" : null,

@@ -67,17 +67,24 @@ internal sealed class DatabaseClient : IAsyncDisposable
     public async Task VerifyAsync(Node node, int first = int.MaxValue)
     {
         await DisposeAsync();
-        await using NpgsqlConnection connection = ConnectionTo(node);
-        await connection.OpenAsync();
-        await using NpgsqlCommand select = new("SELECT array_agg(id) FROM commits", connection);
-        long[] stored = (long[])(await select.ExecuteScalarAsync())!;
+        long[] stored = await RowsAsync(node.Address);
         Commits.Take(first).Select(commit => commit.Id).Except(stored).ShouldBeEmpty("these commits were lost");
         Measurements.Add($"{Math.Min(first, CommitCount)} commits verified on {node.Name}");
     }
 
-    public static async Task ExecuteAsync(Node node, string sql)
+    public static async Task<long[]> RowsAsync(string address)
     {
-        await using NpgsqlConnection connection = ConnectionTo(node);
+        await using NpgsqlConnection connection = ConnectionTo(address);
+        await connection.OpenAsync();
+        await using NpgsqlCommand select = new("SELECT array_agg(id) FROM commits", connection);
+        return (long[])(await select.ExecuteScalarAsync())!;
+    }
+
+    public static Task ExecuteAsync(Node node, string sql) => ExecuteAsync(node.Address, sql);
+
+    public static async Task ExecuteAsync(string address, string sql)
+    {
+        await using NpgsqlConnection connection = ConnectionTo(address);
         await connection.OpenAsync();
         await using NpgsqlCommand command = new(sql, connection);
         await command.ExecuteNonQueryAsync();
@@ -103,8 +110,8 @@ internal sealed class DatabaseClient : IAsyncDisposable
     }
 
     /// <summary>A commit has no timeout, because it may wait for the disk. The keepalive ends a connection to a dead node.</summary>
-    private static NpgsqlConnection ConnectionTo(Node node) => new(
-        $"Host={node.Address};Username=test;Database=postgres;Pooling=false;SSL Mode=Disable;GSS Encryption Mode=Disable;"
+    private static NpgsqlConnection ConnectionTo(string address) => new(
+        $"Host={address};Username=test;Database=postgres;Pooling=false;SSL Mode=Disable;GSS Encryption Mode=Disable;"
         + $"Timeout={3 * ClusterSettings.Patience};Command Timeout=0;Cancellation Timeout=-1;"
         + "Tcp Keepalive=true;Tcp Keepalive Time=2;Tcp Keepalive Interval=1");
 
@@ -115,7 +122,7 @@ internal sealed class DatabaseClient : IAsyncDisposable
             bool isConnected = false;
             try
             {
-                await using NpgsqlConnection connection = ConnectionTo(node);
+                await using NpgsqlConnection connection = ConnectionTo(node.Address);
                 await connection.OpenAsync(stop.Token);
                 isConnected = true;
                 await ExecuteAsync(connection, "CREATE TABLE IF NOT EXISTS commits (id bigint PRIMARY KEY)");
