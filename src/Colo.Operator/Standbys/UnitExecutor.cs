@@ -45,6 +45,8 @@ internal sealed class UnitExecutor(
                 UnitStep.Take take => Task.WhenAll(take.Snapshots.Select(one => CreateAsync(snapshots.Client, one.Metadata, one, token))),
                 UnitStep.Apply apply => ApplyAsync(unit, apply, token),
                 UnitStep.Hold => HoldAsync(standby, unit, token),
+                UnitStep.CancelUploads cancel => Task.WhenAll(cancel.Snapshots.Select(one => snapshots.Client.PatchIfUnchangedAsync(
+                    one, new() { ["spec"] = new JsonObject { ["backupTarget"] = null } }, null, token))),
                 UnitStep.StartVm => MarkAsync(vms.Client, unit.Vm!, Label(null), new() { [StandbyVms.StampAnnotation] = null }, token),
                 _ => Task.CompletedTask,
             });

@@ -36,6 +36,9 @@ internal abstract record UnitStep
     /// <summary>Labels the VM and the volumes, so that they stop being used.</summary>
     public sealed record Hold : UnitStep;
 
+    /// <summary>Removes their spec.backupTarget. They stay on the nodes.</summary>
+    public sealed record CancelUploads(IReadOnlyList<Resource<ReplicatedVolumeSnapshot>> Snapshots) : UnitStep;
+
     /// <summary>Binds the claims, and lets VMs and pods use the volumes.</summary>
     public sealed record Release(IReadOnlyList<Disk> Disks, Promotion Promotion) : UnitStep;
 

@@ -81,6 +81,14 @@ internal sealed partial class UnitPlanner
             return plan with { Obsolete = untaken };
         }
 
+        // They have the content that the demotion has replaced. With the new term, their backups would count as the newest state.
+        if (disks.Where(disk => !disk.Volume!.HasOwnContent()).SelectMany(disk => disk.Snapshots)
+            .Where(snapshot => snapshot.Value.Spec is { BackupTarget: not null, Backup: null }
+                && snapshot.Value.Status?.Backup?.Reference is null).ToArray() is [_, ..] outdated)
+        {
+            return plan with { Step = new UnitStep.CancelUploads(outdated) };
+        }
+
         return disks.Where(disk => disk.IsHeld || disk.Volume!.Promotion() != context.Promotion).ToArray() is [_, ..] held
             ? plan with { Step = new UnitStep.Release(held, context.Promotion) }
             : unit.Vm?.Holder() is null ? new(WorkloadPhase.Active, "it belongs to this cluster") { IsDone = true }

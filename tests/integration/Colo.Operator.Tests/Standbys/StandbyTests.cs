@@ -57,6 +57,8 @@ public sealed class StandbyTests : TwoSiteTest
         await ShouldHoldAsync(First, (0, 5), (1, 2), (2, 1), (3, 4));
         (await First.VmAsync(vm => StandbyHold.Of(vm.Metadata) is null)).Spec.Networks[0].Bridge.ShouldBe("br0");
         await First.BackUpAsync();
+        (await First.Snapshots.UntilAsync(refused, status => status.Phase == SnapshotPhase.Ready)).Backup?.Reference
+            .ShouldBeNull("the replaced content must not become a backup of the new term");
 
         string saved = (await First.Snapshots.NamesAsync())
             .Single(name => name.StartsWith("shop-data.before-standby", StringComparison.Ordinal));
