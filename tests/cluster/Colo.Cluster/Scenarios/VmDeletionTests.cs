@@ -15,7 +15,8 @@ public sealed class VmDeletionTests(KubeCluster cluster) : Scenario(cluster)
     private const string Volumes = "replicatedvolumes", Snapshots = "replicatedvolumesnapshots", Vms = "protectedvirtualmachines";
 
     /// <summary>The volumes come again after the snapshots, which would hold them too.</summary>
-    private static readonly string[] Kinds = [Volumes, "colonodes", "imagesources", "snapshotschedules", Snapshots, Volumes, Vms];
+    private static readonly string[] Kinds =
+        [Volumes, "colonodes", "imagesources", "snapshotschedules", "standbys", Snapshots, Volumes, Vms];
 
     private readonly List<string> lines = [];
 
@@ -92,7 +93,12 @@ public sealed class VmDeletionTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     private Task CreateOtherKindsAsync() => Cluster.Kubectl.ApplyAsync(
-        """
+        $$$"""
+        apiVersion: colo.dev/v1alpha1
+        kind: Standby
+        metadata: {name: idle, namespace: {{{ClusterSettings.Namespace}}} }
+        spec: {target: {{{BackupTarget.Name}}}, namespaces: [none]}
+        ---
         apiVersion: colo.dev/v1alpha1
         kind: ImageSource
         metadata: {name: unused}
