@@ -12,7 +12,16 @@ const sections: Record<string, string[]> = {
     Tasks: ["tasks/index", "tasks/"],
     "On call": ["ui", "troubleshooting", "doctor", "monitoring"],
     Runbooks: ["runbooks/index", "runbooks/"],
-    Reference: ["api", "api-vm", "api-snapshot", "api-standby", "reference/commands", "reference/helm-values", "reference/flags", "reference/"],
+    Reference: [
+        "api",
+        "api-vm",
+        "api-snapshot",
+        "api-standby",
+        "reference/commands",
+        "reference/helm-values",
+        "reference/flags",
+        "reference/",
+    ],
 };
 
 export function sidebar(): DefaultTheme.SidebarItem[] {
