@@ -38,7 +38,7 @@ internal sealed partial class UnitPlanner
         bool isAsIs = context.Request!.AsIs || (context.Request.IsForced && context.AwaitedListing is not null);
         if (!isAsIs && (context.AwaitedListing ?? (context.Request.IsForced ? null : unit.Doubt)) is { } awaited)
         {
-            return new(Phase, $"it waits for the newest backups. {awaited}. To use the applied state, promote with --as-is");
+            return new(Phase, $"it waits for the newest backups. {awaited}. If that lasts, --as-is promotes the applied state");
         }
 
         // The former site has stopped in the belief that nothing is lost, so only a user may settle for less.
