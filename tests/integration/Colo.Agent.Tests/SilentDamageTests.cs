@@ -230,7 +230,7 @@ public sealed class SilentDamageTests
     }
 
     /// <summary>One test, because each copy begins to cover itself only ten seconds after it was opened.</summary>
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_copy_whose_checksums_are_damaged_or_missing_loses_no_data_and_gets_them_again_while_it_runs()
     {
         Dictionary<string, Action<string>> faults = new(StringComparer.Ordinal)

@@ -12,7 +12,7 @@ public sealed class LockstepTests
     /// <summary>One checkpoint follows the other so closely that many kills hit one.</summary>
     private const int BusyIntervalMs = 20;
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task The_disk_matches_the_memory_after_a_node_dies_at_a_random_moment()
     {
         int rounds = int.Parse(Environment.GetEnvironmentVariable("COLO_KILL_ROUNDS") ?? "1", CultureInfo.InvariantCulture);

@@ -11,7 +11,7 @@ public sealed class MigrationTests
     /// <summary>The copy of this guest would take hours.</summary>
     private static readonly TestGuest Slow = new("dirtier.s") { Spec = "migration: {maxBytesPerSecond: 1000}" };
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData(1, DiskDevice.Virtio)]
     public async Task A_vm_migrates_there_and_back_and_its_disks_match_its_memory(int version, DiskDevice device)
     {

@@ -6,7 +6,7 @@ namespace Colo.Vm.Tests;
 /// <summary>Hardware version 3 with a boot sector as its guest. <see cref="LinuxHardwareTests"/> has the guest's view.</summary>
 public sealed class Version3Tests
 {
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_vm_with_a_TPM_keeps_its_generation_ID_through_a_migration_and_gets_another_with_a_revert()
     {
         await using LocalVmUnderTest vm =

@@ -22,7 +22,7 @@ public sealed class DamagedSnapshotTests(KubeApiServerFixture kube) : BackupClus
         await ShouldHoldExpectedAsync("clone");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_backup_without_a_good_copy_of_a_block_ends_and_is_replaced_when_the_block_is_readable_again()
     {
         await FlipAsync("a", Gap);

@@ -36,7 +36,7 @@ public sealed class GroupRevertTests(KubeApiServerFixture kube) : ClusterTest(ku
         await HoldAsync(2);
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task No_volume_serves_if_the_operator_dies_between_two_records_and_its_successor_reverts_the_rest()
     {
         string request = await InterruptedRevertAsync();
