@@ -8,7 +8,7 @@
 #   faults          Run=faults: random kills and long series of faults; also all of tests/faults
 #   seeds           Run=faults in the simulator
 #   sample          Sample=ci: the part of rare and faults that CI runs
-#   share           a twentieth of the other rare tests. SHARE (0 to 19) selects it, and by default follows from the number of commits
+#   share           a fortieth of the other rare tests. SHARE (0 to 39) selects it, and by default follows from the number of commits
 #   sample-seeds    Sample=ci in the simulator
 #
 # Without TESTS, FOLDERS limits the run to these folders of tests/, and still leaves the long tests out. WITH_SHARE=1 then adds those
@@ -33,8 +33,8 @@ case $selection in
 esac
 [[ -z ${TESTS:-}$filter ]] || WITH_SHARE=""
 if [[ ${TESTS:-} == share || -n ${WITH_SHARE:-} ]]; then
-  SHARE=${SHARE:-$(($(git rev-list --count HEAD) % 20))}
-  [[ $SHARE == ?(1)[0-9] ]] || { echo "error: SHARE must be 0 to 19, not '$SHARE'" >&2; exit 2; }
+  SHARE=${SHARE:-$(($(git rev-list --count HEAD) % 40))}
+  [[ $SHARE == ?([1-3])[0-9] ]] || { echo "error: SHARE must be 0 to 39, not '$SHARE'" >&2; exit 2; }
   echo "the rare tests of SHARE=$SHARE"
 fi
 # These may run beside other tests.
@@ -72,7 +72,7 @@ select_share() {
   local method
   "$(executable_of "$1")" -noColor -noLogo -list methods -trait Run=rare -trait- Sample=ci | while read -r method; do
     [[ $method =~ ^(Colo\..*)\.([^.]+)\.([^.]+)$ ]] || continue
-    if (($(cksum <<<"$method" | cut -d ' ' -f 1) % 20 == SHARE)); then
+    if (($(cksum <<<"$method" | cut -d ' ' -f 1) % 40 == SHARE)); then
       printf '%s\n' -filter "/*/${BASH_REMATCH[1]}/${BASH_REMATCH[2]}/${BASH_REMATCH[3]}"
     fi
   done
