@@ -59,8 +59,12 @@ public sealed class StandbyKillTests : TwoSiteTest
     private static async Task<int[]> ReadAsync(Site site, string disk)
     {
         string file = site.Cluster.File($"{disk}.raw");
-        (await Tool.RunAsync("qemu-img", "convert", "-f", "raw", (await site.Cluster.StatusAsync(disk, "endpoint.uri"))!, file))
-            .EnsureSuccess();
+
+        // The status can be older than the kill of an agent, which may still be starting.
+        await Eventually.TrueAsync(
+            async () => await site.Cluster.StatusAsync(disk, "endpoint.uri") is { } uri
+                && (await Tool.RunAsync("qemu-img", "convert", "-f", "raw", uri, file)).ExitCode == 0,
+            $"{disk} can be read");
         byte[] content = await File.ReadAllBytesAsync(file);
         return [.. Enumerable.Range(0, Places).SelectMany(place => content.Skip(place << 20).Take(768 << 10).Distinct())
             .Select(one => (int)one)];
