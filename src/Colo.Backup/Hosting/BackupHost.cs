@@ -23,7 +23,8 @@ public static class BackupHost
     private const int MaxConnections = 128;
 
     /// <param name="time">Times the pauses between attempts, the renewal of locks and the search for repositories to prune.</param>
-    public static WebApplication Build(BackupOptions options, TimeProvider time)
+    /// <param name="keyCost">scrypt's N for new repositories. No option lowers it, because it protects the password.</param>
+    public static WebApplication Build(BackupOptions options, TimeProvider time, int keyCost = KeyFiles.CostN)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new() { ApplicationName = "colo-backup" });
         builder.Logging.UseProgramLog(options.LogFormat);
@@ -39,7 +40,7 @@ public static class BackupHost
             .AddSingleton<IObjectStore>(_ => options.Directory.Length > 0
                 ? new DirectoryStore(Path.GetFullPath(options.Directory), options.DirectoryMarked, options.DirectoryTimeout)
                 : new S3Store(options.S3, time))
-            .AddSingleton(new KeyFiles(options.PasswordFile, time)).AddSingleton<Repositories>().AddSingleton<BackupFiles>()
+            .AddSingleton(new KeyFiles(options.PasswordFile, time, keyCost)).AddSingleton<Repositories>().AddSingleton<BackupFiles>()
             .AddSingleton<AgentConnections>().AddSingleton<Uploader>().AddSingleton<RestoreExports>().AddSingleton<Jobs>()
             .AddSingleton<RestoreListener>().AddHostedService(services => services.GetRequiredService<RestoreListener>())
             .AddSingleton<Pruner>().AddSingleton<DeletionMarks>()

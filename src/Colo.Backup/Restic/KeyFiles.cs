@@ -7,10 +7,10 @@ using Org.BouncyCastle.Crypto.Generators;
 namespace Colo.Backup.Restic;
 
 /// <summary>Writes and opens the files in keys/, each of which holds a repository's master key under a password. Thread-safe.</summary>
-internal sealed class KeyFiles(string passwordFile, TimeProvider time)
+internal sealed class KeyFiles(string passwordFile, TimeProvider time, int costN = KeyFiles.CostN)
 {
     /// <summary>restic calibrates similar costs: 32 MiB and about half a second.</summary>
-    private const int CostN = 32768, CostR = 8, CostP = 3;
+    public const int CostN = 32768, CostR = 8, CostP = 3;
 
     /// <summary>Limits of 256 MiB and some seconds, because a key file is not authenticated.</summary>
     private const long MaxMemoryCost = 1 << 21, MaxTimeCost = 1 << 24;
@@ -32,7 +32,7 @@ internal sealed class KeyFiles(string passwordFile, TimeProvider time)
 
     public byte[] Create(CipherKey master)
     {
-        KeyFile file = new("scrypt", CostN, CostR, CostP, salt, []) { Created = time.GetUtcNow() };
+        KeyFile file = new("scrypt", costN, CostR, CostP, salt, []) { Created = time.GetUtcNow() };
         byte[] secret = ResticJson.Write(new MasterKey(new(master.K, master.R), master.Encrypt));
         return ResticJson.Write(file with { Data = Derive(file).SealCopy(secret) });
     }

@@ -14,6 +14,9 @@ internal sealed class TestTarget : IAsyncDisposable
     public const int Blob = SnapshotServer.BlobBytes, MiB = 1 << 20;
     public const string Repository = "team/volume-1";
 
+    /// <summary>With the real cost, each start of colo-backup or restic would spend half a second on the password.</summary>
+    private const int KeyCost = 256;
+
     private static readonly Lazy<Task<string>> ResticProgram = new(() => InstallAsync("restic"));
 
     private readonly ShortPauses clock = new();
@@ -64,7 +67,8 @@ internal sealed class TestTarget : IAsyncDisposable
                     "--restic", await ResticProgram.Value, .. Arguments, .. more,
                 ],
                 new Hashtable()),
-            clock);
+            clock,
+            KeyCost);
         await app.StartAsync();
         channel = SnapshotServer.Connect(Temp.File("grpc"));
     }
