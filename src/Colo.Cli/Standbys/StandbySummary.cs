@@ -3,7 +3,7 @@ using Colo.Control;
 
 namespace Colo.Cli.Standbys;
 
-/// <summary>What a promotion would lose now. This is the document of `standby status -o json`.</summary>
+/// <summary>The data that a promotion would lose now. This is the document of `standby status -o json`.</summary>
 /// <param name="Ready">That of the condition Ready. It is Unknown if the status may be outdated.</param>
 /// <param name="Message">That of the condition Ready, or why the status may be outdated.</param>
 internal sealed record StandbySummary(

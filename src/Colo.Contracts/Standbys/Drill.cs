@@ -80,7 +80,7 @@ public sealed record DrillRun
     /// <summary>How far the drill is.</summary>
     public DrillStep Step { get; init; }
 
-    /// <summary>What the step does, or waits for.</summary>
+    /// <summary>Describes the progress of the step.</summary>
     public string Message { get; init; } = "";
 
     /// <summary>The snapshots of the state that is being checked.</summary>
@@ -128,7 +128,7 @@ public sealed record DrillResult
     /// <summary>Why that drill has failed, in CamelCase. It is absent if the drill has passed.</summary>
     public string? Reason { get; init; }
 
-    /// <summary>What that drill has checked, or an explanation of the reason.</summary>
+    /// <summary>The checks that the drill has made, or an explanation of the reason.</summary>
     public string Message { get; init; } = "";
 
     /// <summary>Time of the newest state that has passed a drill.</summary>

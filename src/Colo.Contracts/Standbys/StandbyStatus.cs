@@ -28,7 +28,7 @@ public sealed record StandbyWorkload
     /// <summary>Namespace of the VM or claim.</summary>
     public string Namespace { get; init; } = "";
 
-    /// <summary>Whether it is a VM or a claim.</summary>
+    /// <summary>The type of the workload: a VM or a claim.</summary>
     public WorkloadKind Kind { get; init; }
 
     /// <summary>Name of the VM or claim.</summary>
@@ -37,7 +37,7 @@ public sealed record StandbyWorkload
     /// <summary>Summary of the state.</summary>
     public WorkloadPhase Phase { get; init; }
 
-    /// <summary>What needs attention, in CamelCase. It is absent if nothing does.</summary>
+    /// <summary>The cause of a problem, in CamelCase. It is absent if there is none.</summary>
     public string? Reason { get; init; }
 
     /// <summary>Explanation of the reason, or else of the phase.</summary>
@@ -110,7 +110,7 @@ public sealed record StandbyAnswer
     /// <summary>While it runs, the VMs and claims that it changes. For a promotion, each has its TERM-SITE.</summary>
     public IReadOnlyDictionary<string, string>? Workloads { get; init; }
 
-    /// <summary>What it waits for, why it was refused, or what it has done.</summary>
+    /// <summary>Describes its progress, its refusal or its result.</summary>
     public string Message { get; init; } = "";
 }
 

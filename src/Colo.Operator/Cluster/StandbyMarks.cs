@@ -6,7 +6,7 @@ using Google.Protobuf;
 namespace Colo.Operator.Cluster;
 
 /// <summary>
-/// What a standby stores on volumes and snapshots. It keeps nothing elsewhere that it needs, so its object may be deleted.
+/// The marks that a standby stores on volumes and snapshots. It keeps nothing elsewhere that it needs, so its object may be deleted.
 /// </summary>
 internal static class StandbyMarks
 {

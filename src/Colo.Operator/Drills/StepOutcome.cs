@@ -1,6 +1,6 @@
 namespace Colo.Operator.Drills;
 
-/// <summary>What one look at a drill's present step has found.</summary>
+/// <summary>The result of one check of a drill's present step.</summary>
 internal abstract record StepOutcome
 {
     /// <summary>The state that the drill has chosen is gone. It starts again if there is a newer one, and otherwise times out.</summary>

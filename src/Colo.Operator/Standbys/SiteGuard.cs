@@ -34,7 +34,7 @@ internal sealed class SiteGuard(
     private readonly ConcurrentDictionary<(ObjectKey Volume, string Target), Look> looks = new();
     private readonly ConcurrentDictionary<string, SemaphoreSlim> slots = new(StringComparer.Ordinal);
 
-    /// <summary>What the last reconcile of each volume has obeyed. A demotion waits for that in the status.</summary>
+    /// <summary>The hold that the last reconcile of each volume has obeyed. A demotion waits for that in the status.</summary>
     private readonly ConcurrentDictionary<ObjectKey, VolumeCondition> obeyed = new();
 
     private readonly ObjectSeries superseded = new ObjectMetrics(registry, "volume").Gauge(

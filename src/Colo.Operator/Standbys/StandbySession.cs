@@ -5,7 +5,7 @@ using Colo.Operator.Cluster;
 
 namespace Colo.Operator.Standbys;
 
-/// <summary>What one Standby remembers between its passes. It is safe to lose.</summary>
+/// <summary>The state that one Standby keeps between its passes. It is safe to lose.</summary>
 /// <param name="listed">Called when a listing has ended.</param>
 internal sealed class StandbySession(TimeProvider time, Action listed)
 {

@@ -59,7 +59,8 @@ internal sealed class StandbySources(
         OpenBackupReply? reply = content == reference || target is null || round.State == FillState.Copied
             ? null
             : await OpenAsync(target, reference, id, BaseAsync, token);
-        string? fault = target is null ? "Its Standby does not exist. Create it again, or revert the volume to one of its snapshots."
+        string? fault = target is null && !standbys.Informer.Synced.IsCompleted ? "Its Standby has not been read yet."
+            : target is null ? "Its Standby does not exist. Create it again, or revert the volume to one of its snapshots."
             : reply?.Failure is { } failure ? $"The backup cannot be read ({failure.Reason}): {BackupConnection.TextOf(failure)}"
             : null;
         SourceSnapshot source = content == reference

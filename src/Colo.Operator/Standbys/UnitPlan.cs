@@ -45,7 +45,7 @@ internal abstract record UnitStep
     public sealed record StartVm : UnitStep;
 }
 
-/// <summary>What a unit's plan depends on, apart from the unit.</summary>
+/// <summary>The inputs of a unit's plan, apart from the unit.</summary>
 internal sealed record UnitContext(Standby Standby)
 {
     /// <summary>The running request, if it includes the unit.</summary>

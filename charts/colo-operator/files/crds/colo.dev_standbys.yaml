@@ -241,7 +241,7 @@ spec:
                       description: Namespace of the VM or claim.
                       type: string
                     kind:
-                      description: "Whether it is a VM or a claim. Vm: A ProtectedVirtualMachine. Claim: A PersistentVolumeClaim."
+                      description: "The type of the workload: a VM or a claim. Vm: A ProtectedVirtualMachine. Claim: A PersistentVolumeClaim."
                       type: string
                       enum:
                       - Vm
@@ -260,7 +260,7 @@ spec:
                       - Superseded
                       - HandingOver
                     reason:
-                      description: What needs attention, in CamelCase. It is absent if nothing does.
+                      description: The cause of a problem, in CamelCase. It is absent if there is none.
                       type: string
                     message:
                       description: Explanation of the reason, or else of the phase.
@@ -310,7 +310,7 @@ spec:
                     additionalProperties:
                       type: string
                   message:
-                    description: What it waits for, why it was refused, or what it has done.
+                    description: Describes its progress, its refusal or its result.
                     type: string
               drill:
                 description: Results of the drills.
@@ -357,7 +357,7 @@ spec:
                         - Booting
                         - CheckingFilesystem
                       message:
-                        description: What the step does, or waits for.
+                        description: Describes the progress of the step.
                         type: string
                       snapshots:
                         description: The snapshots of the state that is being checked.
@@ -399,7 +399,7 @@ spec:
                           description: Why that drill has failed, in CamelCase. It is absent if the drill has passed.
                           type: string
                         message:
-                          description: What that drill has checked, or an explanation of the reason.
+                          description: The checks that the drill has made, or an explanation of the reason.
                           type: string
                         provenTime:
                           description: Time of the newest state that has passed a drill.

@@ -37,7 +37,14 @@ public sealed class StandbyKillTests : TwoSiteTest
             string request = await standby.RequestAsync("promote", isAsIs ? "as-is" : "");
             await KillAsync(standby, random, () => standby.AnswerAsync(request));
             await standby.StartOperatorAsync();
-            (await standby.AnswerAsync(request)).Step.ShouldBe(StandbyStep.Done);
+            StandbyAnswer answer = await standby.AnswerAsync(request);
+
+            // A promotion is refused while the killed colo-backup is still starting.
+            await Eventually.TrueAsync(
+                async () => answer.Message?.Contains("TargetUnavailable", StringComparison.Ordinal) != true
+                    || (answer = await standby.AskAsync("promote", isAsIs ? "as-is" : "")).Step == StandbyStep.Done,
+                "the target answers");
+            answer.Step.ShouldBe(StandbyStep.Done, answer.Message);
 
             await Task.WhenAll(Site.DisksOf("shop").Select(disk => standby.Cluster.PhaseAsync(disk, "Protected")));
             int[] found =
