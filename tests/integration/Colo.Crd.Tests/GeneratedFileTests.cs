@@ -30,11 +30,12 @@ public sealed class GeneratedFileTests
     [Fact]
     public void Every_field_has_a_description() =>
         Resources.SelectMany(resource => Undescribed(resource.Schema(), resource.ShortName))
-            .ShouldBe(["rvol.metadata", "pvm.metadata", "rvsnap.metadata"]);
+            .ShouldBe(["rvol.metadata", "pvm.metadata", "rvsnap.metadata", "sby.metadata"]);
 
     [Fact]
     public void Everything_that_a_CEL_rule_reads_has_a_bound_so_that_its_cost_does_too() =>
-        Resources.SelectMany(resource => Unbounded((JsonObject)resource.Schema()["properties"]!["spec"]!, "spec")).ShouldBeEmpty();
+        Resources.SelectMany(resource => Unbounded((JsonObject)resource.Schema()["properties"]!["spec"]!, "spec"))
+            .ShouldBe(["spec.selector.matchLabels", "spec.selector.matchLabels{}", "spec.selector.matchExpressions"], "no rule reads them");
 
     private static void ShouldBeCommitted(string path, string text) =>
         File.ReadAllText(Path.Combine(Built.Repository, path)).ShouldBe(text, "run `make crds`");

@@ -27,6 +27,7 @@ public sealed class TenantPolicyTests(AdmissionPolicies policies) : IAsyncLifeti
         [Schedule] = "'spec': {'cron': '@daily', 'keep': {'last': 3}}",
         [Vm] = "'spec': {'memory': '1Gi', 'disks': [{'name': 'root', 'size': '1Gi'}]}",
         ["ImageSource"] = "'spec': {'url': 'https://example.com/os.img'}",
+        ["Standby"] = "'spec': {'target': 'offsite'}",
         ["ColoNode"] = "'status': {'online': true}",
     };
 

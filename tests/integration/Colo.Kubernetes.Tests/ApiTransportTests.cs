@@ -141,6 +141,7 @@ public sealed class ApiTransportTests(KubeApiServerFixture kube) : IAsyncLifetim
         Task write = method == "PUT"
             ? maps.ReplaceAsync(map.Key, Cluster.ConfigMap("map", "2"), null, default)
             : maps.MergePatchAsync(map.Key, Cluster.ValuePatch("2"), null, default);
+        await proxy.Dropped;
         time.Advance(Second);
         proxy.Break();
 

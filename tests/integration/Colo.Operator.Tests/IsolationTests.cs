@@ -18,7 +18,7 @@ public sealed class IsolationTests(KubeApiServerFixture kube) : ClusterTest(kube
         "agentcertificate", "backupcatalog", "backupmetrics", "clone", "colonode", "deadmount", "deletedclaim", "drain", "driverlabels",
         "formerclaims", "formerprovisioner", "keeperrollout", "lostnode", "nodesettings", "protectedvirtualmachine", "provisioner",
         "removednode", "replicatedvolumesnapshot", "resizer", "restore", "site", "snapshotcut", "snapshotschedule", "storageclass",
-        "vmpolicy", "vmroom", "vmservice", "volumegroupsnapshotcontent", "volumesnapshotcontent",
+        "vmpolicy", "vmroom", "vmservice", "volumegroupsnapshotcontent", "volumesnapshotcontent", "drill", "standby", "standbymetrics",
     ];
 
     private readonly PlantedBugs bugs = new(Broken);

@@ -11,6 +11,7 @@ internal sealed class Forwarder : IAsyncDisposable
     private readonly Lock guard = new();
     private readonly List<Socket> sockets = [];
     private readonly List<Task> tasks = [];
+    private readonly TaskCompletionSource dropped = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private Socket? listener;
     private TaskCompletionSource flowing = Flowing();
     private int stranded;
@@ -28,6 +29,9 @@ internal sealed class Forwarder : IAsyncDisposable
     public Uri Address => new($"https://127.0.0.1:{port}");
 
     public int Connections => Volatile.Read(ref accepted);
+
+    /// <summary>Ends when a stranded connection has lost its first data.</summary>
+    public Task Dropped => dropped.Task;
 
     /// <summary>Closes every connection. New connections work.</summary>
     public void Break()
@@ -171,6 +175,10 @@ internal sealed class Forwarder : IAsyncDisposable
                 if (isDelivered())
                 {
                     await to.SendAsync(buffer.AsMemory(0, read));
+                }
+                else
+                {
+                    dropped.TrySetResult();
                 }
             }
         }
