@@ -39,10 +39,13 @@ public sealed record ReplicatedVolumeStatus
     /// </summary>
     public long? PrimaryChosenAtRevision { get; init; }
 
-    /// <summary>The node of the secondary.</summary>
+    /// <summary>The node of the secondary. With several, it is one that is in sync, if any is.</summary>
     public string CurrentSecondary { get; init; } = "";
 
-    /// <summary>The node to which the secondary is moving. The field resync shows the progress.</summary>
+    /// <summary>The further secondaries of a volume with three copies, or of one whose secondary is moving.</summary>
+    public IReadOnlyList<SecondaryCopy>? OtherSecondaries { get; init; }
+
+    /// <summary>The node to which a secondary is moving. The field resync shows the progress.</summary>
     public string? NextSecondary { get; init; }
 
     /// <summary>State of the secondary.</summary>

@@ -6,6 +6,8 @@ namespace Colo.Contracts;
 /// </summary>
 public static class AgentApiLevel
 {
-    /// <summary>Level 3 added checksums, saved blocks, the definitions of VMs in snapshots, and fetches of damaged snapshots.</summary>
+    /// <summary>
+    /// Level 3 added further secondaries, checksums, saved blocks, the definitions of VMs in snapshots, and fetches of damaged snapshots.
+    /// </summary>
     public const int Current = 3;
 }

@@ -1,5 +1,3 @@
-using System.Collections.ObjectModel;
-
 namespace Colo.Contracts;
 
 /// <summary>A node that may use the volume.</summary>
@@ -13,15 +11,4 @@ public sealed record VolumeConsumer(string Node, long Token, ConsumerAccess Acce
 
     /// <summary>Shared lets a second node use the volume at the same time.</summary>
     public ConsumerAccess Access { get; init; } = Access;
-}
-
-/// <summary>An immutable list in a fixed order that compares by value, so that <see cref="VolumeRecord"/> does too.</summary>
-internal sealed class ConsumerList(IEnumerable<VolumeConsumer> consumers)
-    : ReadOnlyCollection<VolumeConsumer>([.. consumers.OrderBy(c => c?.Token).ThenBy(c => c?.Node, StringComparer.Ordinal)])
-{
-    public override bool Equals(object? obj) => obj is ConsumerList other && Items.SequenceEqual(other.Items);
-
-    public override int GetHashCode() => Items.Aggregate(0, HashCode.Combine);
-
-    public override string ToString() => $"[{string.Join(", ", Items)}]";
 }

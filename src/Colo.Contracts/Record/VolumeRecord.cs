@@ -7,7 +7,7 @@ namespace Colo.Contracts;
 /// Decides which node may write to a volume in which term, and whether the secondary may take over. Operator and agents change it only by
 /// compare-and-swap through an <see cref="IVolumeRecordStore"/>. The constructor rejects impossible states.
 /// </summary>
-public sealed record VolumeRecord
+public sealed partial record VolumeRecord
 {
     /// <summary>A live migration needs the volume on two nodes.</summary>
     public const int MaxConsumers = 2;
@@ -75,7 +75,7 @@ public sealed record VolumeRecord
 
     public SecondaryState SecondaryState { get; init; }
 
-    /// <summary>The node to which the secondary is moving, or empty. Its copy cannot take over. Only the control plane sets it.</summary>
+    /// <summary>The secondary that was added to take the place of another one, or empty. Only the control plane uses it.</summary>
     public string NextSecondary { get; init => field = value ?? ""; } = "";
 
     /// <summary>The store increases this with each change. 0 means that the record is not stored yet.</summary>
@@ -111,7 +111,11 @@ public sealed record VolumeRecord
     public long RollbackTerm { get; init; }
 
     /// <summary>The nodes that may use the volume through a front, oldest grant first. Only the control plane changes them.</summary>
-    public IReadOnlyList<VolumeConsumer> Consumers { get; init => field = new ConsumerList(value); }
+    public IReadOnlyList<VolumeConsumer> Consumers
+    {
+        get;
+        init => field = new ValueList<VolumeConsumer>(value.OrderBy(c => c?.Token).ThenBy(c => c?.Node, StringComparer.Ordinal));
+    }
 
     /// <summary>Null if the volume started empty.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
@@ -138,11 +142,9 @@ public sealed record VolumeRecord
 
     public static string NewRecordId() => Guid.NewGuid().ToString("N");
 
-    public bool ReplicatesTo(string node) => node == Secondary || node == NextSecondary;
-
     public VolumeConsumer? ConsumerOn(string node) => Consumers.FirstOrDefault(consumer => consumer.Node == node);
 
-    /// <param name="successor">The new primary. It is the current secondary, unless a user forces an older replica into service.</param>
+    /// <param name="successor">The new primary. It is a secondary in sync, unless a user forces an older replica into service.</param>
     /// <param name="former">
     /// State of the former primary. It may stay InSync, because the new primary records Stale before it acknowledges an unreplicated
     /// write.
@@ -151,27 +153,32 @@ public sealed record VolumeRecord
     /// <param name="point">The state that the successor serves.</param>
     /// <remarks>A takeover that may discard acknowledged writes revokes the consumers. Their caches would contradict the disk.</remarks>
     public VolumeRecord TakenOver(
-        string successor, SecondaryState former, bool isForced = false, RecoveryPoint point = RecoveryPoint.LatestWrite) => this with
+        string successor, SecondaryState former, bool isForced = false, RecoveryPoint point = RecoveryPoint.LatestWrite)
+    {
+        bool discards = isForced || point == RecoveryPoint.LastCheckpoint;
+
+        // An older replica outside the record takes the place of the first secondary.
+        IEnumerable<SecondaryCopy> others = (discards ? WithoutCandidates() : this).Secondaries
+            .Where(copy => copy.Node != (ReplicatesTo(successor) ? successor : Secondary));
+        return WithSecondaries([new(Primary, former), .. others]) with
         {
             Term = Term + 1,
             Primary = successor,
-            Secondary = Primary,
-            SecondaryState = former,
-            NextSecondary = "",
-            RollbackTerm = isForced || point == RecoveryPoint.LastCheckpoint ? Term + 1 : RollbackTerm,
+            NextSecondary = NextSecondary == successor || (NextSecondary == Secondary && !ReplicatesTo(successor)) ? "" : NextSecondary,
+            RollbackTerm = discards ? Term + 1 : RollbackTerm,
             Content = isForced ? "" : Content,
-            Consumers = isForced || point == RecoveryPoint.LastCheckpoint ? [] : Consumers,
-            Fill = isForced || point == RecoveryPoint.LastCheckpoint ? Fill?.Restarted() : Fill,
+            Consumers = discards ? [] : Consumers,
+            Fill = discards ? Fill?.Restarted() : Fill,
         };
+    }
 
     /// <summary>Runs the checks of the constructor, which a <c>with</c> expression skips.</summary>
     internal VolumeRecord Validated() =>
-        new(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes)
+        new VolumeRecord(Uid, Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes)
         {
             RollbackTerm = RollbackTerm,
             Fill = Fill,
-            NextSecondary = NextSecondary,
-        };
+        }.WithStoredOthers(OtherSecondaries, NextSecondary);
 
     private static void RequireCompatible(IReadOnlyList<VolumeConsumer> consumers)
     {

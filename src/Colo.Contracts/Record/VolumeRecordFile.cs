@@ -179,7 +179,7 @@ public sealed class VolumeRecordFile : IVolumeRecordStore
         try
         {
             RequireSeal(content, Path);
-            return JsonSerializer.Deserialize(content, VolumeRecordJson.Default.VolumeRecord)
+            return JsonSerializer.Deserialize(content, VolumeRecordJson.Default.VolumeRecord)?.Validated()
                 ?? throw new InvalidDataException($"{Path}: the file contains null instead of a record");
         }
         catch (Exception e) when (e is JsonException or ArgumentException)

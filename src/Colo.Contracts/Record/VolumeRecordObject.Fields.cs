@@ -10,6 +10,7 @@ public sealed partial class VolumeRecordObject
     private const string Secondary = "currentSecondary";
     private const string SecondaryState = "secondaryState";
     private const string NextSecondary = "nextSecondary";
+    private const string OtherSecondaries = "otherSecondaries";
     private const string Revision = "recordRevision";
     private const string RollbackTerm = "recordRollbackTerm";
     private const string RecordId = "recordId";
@@ -27,7 +28,7 @@ public sealed partial class VolumeRecordObject
         new HashSet<string>
         {
             Term, Primary, Secondary, SecondaryState, Revision, RecordId, Initialized, Content, Consumers, MinSizeBytes, RollbackTerm, Fill,
-            NextSecondary,
+            NextSecondary, OtherSecondaries,
         };
 
     /// <summary>
@@ -43,15 +44,14 @@ public sealed partial class VolumeRecordObject
 
         try
         {
-            return new(
+            return new VolumeRecord(
                 uid, status.Term, status.CurrentPrimary, status.CurrentSecondary, status.SecondaryState, revision,
                 status.RecordId ?? "", status.Initialized ?? false, ContentOf(status.RecordContent, revision), status.Consumers,
                 status.MinSizeBytes ?? 0)
             {
                 RollbackTerm = status.RecordRollbackTerm ?? 0,
                 Fill = status.RecordFill,
-                NextSecondary = status.NextSecondary ?? "",
-            };
+            }.WithStoredOthers(status.OtherSecondaries, status.NextSecondary);
         }
         catch (ArgumentException)
         {
@@ -69,7 +69,7 @@ public sealed partial class VolumeRecordObject
 
         try
         {
-            return new(
+            return new VolumeRecord(
                 uid,
                 Member(status, Term)?.GetInt64() ?? 0,
                 Member(status, Primary)?.GetString() ?? "",
@@ -85,9 +85,9 @@ public sealed partial class VolumeRecordObject
                 Member(status, MinSizeBytes)?.GetInt64() ?? 0)
             {
                 RollbackTerm = Member(status, RollbackTerm)?.GetInt64() ?? 0,
-                NextSecondary = Member(status, NextSecondary)?.GetString() ?? "",
                 Fill = Member(status, Fill)?.Deserialize<VolumeFill>(VolumeDocument.JsonOptions),
-            };
+            }.WithStoredOthers(
+                Member(status, OtherSecondaries)?.EnumerateArray().Select(ParseSecondary), Member(status, NextSecondary)?.GetString());
         }
         catch (ArgumentException) when (DamagedCountsAsLost)
         {
@@ -108,6 +108,7 @@ public sealed partial class VolumeRecordObject
         [Secondary] = record.Secondary,
         [SecondaryState] = record.SecondaryState.ToString(),
         [NextSecondary] = record.NextSecondary.Length == 0 ? null : record.NextSecondary,
+        [OtherSecondaries] = record.StoredOthers is { } others ? new JsonArray([.. others.Select(ToJson)]) : null,
         [RollbackTerm] = record.RollbackTerm == 0 ? null : record.RollbackTerm,
         [Revision] = record.Revision,
         [Consumers] = record.Consumers.Count == 0 ? null : new JsonArray([.. record.Consumers.Select(ToJson)]),
@@ -122,6 +123,11 @@ public sealed partial class VolumeRecordObject
 
     private static JsonObject ToJson(VolumeConsumer consumer) =>
         new() { ["node"] = consumer.Node, ["token"] = consumer.Token, ["access"] = consumer.Access.ToString() };
+
+    private static JsonObject ToJson(SecondaryCopy copy) => new() { ["node"] = copy.Node, ["state"] = copy.State.ToString() };
+
+    private static SecondaryCopy ParseSecondary(JsonElement copy) =>
+        new(Member(copy, "node")?.GetString() ?? "", ParseState(Member(copy, "state")?.GetString()));
 
     private static VolumeConsumer ParseConsumer(JsonElement consumer) => new(
         Member(consumer, "node")?.GetString() ?? "",
