@@ -118,7 +118,8 @@ public sealed class AgentMetrics(IReplicaRegistry volumes, MetricFactory make)
         ? Math.Max(0, (DateTime.UtcNow - last.ToDateTime()).TotalSeconds)
         : null;
 
-    private static ResyncReport? ResyncOf(VolumeStatus status) => status.Resync ?? status.Move?.Progress;
+    private static ResyncReport? ResyncOf(VolumeStatus status) =>
+        status.Resync ?? status.Peers.Select(peer => peer.Resync).FirstOrDefault(resync => resync is not null);
 
     private void CopyCounters(VolumeCounters counters, string[] labels)
     {

@@ -78,11 +78,7 @@ public sealed partial class AgentService(
 
     public override Task<VolumeStatus> DetachSecondary(
         DetachSecondaryRequest request, ServerCallContext context) => HandleAsync(context, () =>
-        replicas.DetachSecondaryAsync(PrepareParser.ParseRef(request.Volume), context.CancellationToken));
-
-    public override Task<VolumeStatus> MoveSecondary(MoveSecondaryRequest request, ServerCallContext context) => HandleAsync(context, () =>
-        replicas.MoveSecondaryAsync(
-            PrepareParser.ParseRef(request.Volume), request.Step, PrepareParser.ParsePeer(request.Peer), context.CancellationToken));
+        replicas.DetachSecondaryAsync(PrepareParser.ParseRef(request.Volume), request.Node, context.CancellationToken));
 
     public override Task<VolumeStatus> Verify(VerifyRequest request, ServerCallContext context) => HandleAsync(context, () =>
         replicas.StartVerifyAsync(

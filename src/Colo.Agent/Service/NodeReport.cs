@@ -41,7 +41,6 @@ public sealed class NodeReport(
             ApiLevel = AgentApiLevel.Current,
             CanFill = true,
             CanImport = true,
-            CanMove = true,
             CanHandOver = true,
             CanSnapshot = true,
             BufferMemoryBytes = memory.TotalBytes,

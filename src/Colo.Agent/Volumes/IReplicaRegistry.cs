@@ -29,9 +29,7 @@ public interface IReplicaRegistry
 
     Task<VolumeStatus> AttachSecondaryAsync(VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token);
 
-    Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token);
-
-    Task<VolumeStatus> MoveSecondaryAsync(VolumeRef volume, MoveStep step, PeerSpec? peer, CancellationToken token);
+    Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, string node, CancellationToken token);
 
     Task ReleaseAsync(VolumeRef volume, CancellationToken token);
 

@@ -123,11 +123,8 @@ public sealed class ReplicaRegistry(
         VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token) =>
         ChangeAsync(volume, replica => replica.AttachAsync(volume.Term, peer, resync, wait, token));
 
-    public Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token) =>
-        ChangeAsync(volume, replica => replica.DetachAsync(volume.Term, token));
-
-    public Task<VolumeStatus> MoveSecondaryAsync(VolumeRef volume, MoveStep step, PeerSpec? peer, CancellationToken token) =>
-        ChangeAsync(volume, replica => replica.MoveAsync(volume.Term, step, peer, token));
+    public Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, string node, CancellationToken token) =>
+        ChangeAsync(volume, replica => replica.DetachAsync(volume.Term, node, token));
 
     public Task ReleaseAsync(VolumeRef volume, CancellationToken token) =>
         ChangeAsync(volume, replica => replica.ReleaseAsync(volume.Term, token));

@@ -35,7 +35,9 @@ public sealed class StatusBroadcaster
 
     /// <summary>The nodes that share a volume with this one, each with the shortest timeout of a fast failover, or null.</summary>
     public IReadOnlyDictionary<string, TimeSpan?> Partners() => latest
-        .SelectMany(volume => new[] { volume.Value.Peer?.Node, volume.Value.Move?.Node }.OfType<string>(), (volume, node) => (node, volume))
+        .SelectMany(
+            volume => volume.Value.Peers.Select(peer => peer.Node).Append(volume.Value.Peer?.Node).OfType<string>(),
+            (volume, node) => (node, volume))
         .GroupBy(copy => copy.node, copy => FastFailover.TimeoutOf(copy.volume.Value), StringComparer.Ordinal)
         .ToDictionary(timeouts => timeouts.Key, timeouts => timeouts.Min(), StringComparer.Ordinal);
 

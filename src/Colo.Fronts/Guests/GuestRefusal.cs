@@ -11,7 +11,7 @@ public static class GuestRefusal
         : null;
 
     public static string? OfNode(VolumeRecord record, string guestNode, bool admitsAll) =>
-        admitsAll || guestNode == record.Primary || guestNode == record.Secondary
+        admitsAll || guestNode == record.Primary || record.ReplicatesTo(guestNode)
             ? null
             : $"node {guestNode} has no replica of the volume. Connect on {record.Primary}, or start the agents with --guest-nodes all";
 }

@@ -82,8 +82,6 @@ internal sealed class DirtyMapFile(ILineageStore store, long lengthBytes)
         }
     }
 
-    public void MarkAll() => Mark(new(0, lengthBytes));
-
     public void Clear(long ofAttachment, IEnumerable<BlockRange> ranges)
     {
         lock (gate)

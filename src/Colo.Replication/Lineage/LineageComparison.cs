@@ -137,7 +137,7 @@ public static class LineageComparison
     private static bool HasHeld(LineageRecord replica, GenerationId id) =>
         !id.IsNone && (replica.History.Contains(id) || replica.Base == id);
 
-    private static bool IsKnown(LineageRecord replica, GenerationId id) => !id.IsNone && (replica.Current == id || HasHeld(replica, id));
+    internal static bool IsKnown(LineageRecord replica, GenerationId id) => !id.IsNone && (replica.Current == id || HasHeld(replica, id));
 
     private static bool IsRelated(LineageRecord primary, LineageRecord secondary) =>
         IsKnown(primary, secondary.Current) || IsKnown(primary, secondary.Base) || IsKnown(primary, secondary.Target)

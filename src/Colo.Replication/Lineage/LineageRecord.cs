@@ -108,8 +108,8 @@ public sealed record LineageRecord
 
     public string PeerLife { get; init; } = "";
 
-    /// <summary>A second peer with the same writes, at the end of a move. The log, the map and the sync points hold for both.</summary>
-    public NextPeer? NextPeer { get; init; }
+    /// <summary>Peers that had the same writes as that one. The log, the map and the sync points hold for all of them.</summary>
+    public IReadOnlyList<FurtherPeer> FurtherPeers { get; init; } = [];
 
     /// <summary>
     /// A number that both copies store while they are connected. Only an attach and the primary's requests raise it, a restart does not.
@@ -139,12 +139,21 @@ public sealed record LineageRecord
     /// <summary>The generation at which a dirty map begins: the oldest one that the other copy may have.</summary>
     internal GenerationId MapStart => !Base.IsNone ? Base : !UnchangedSince.IsNone ? UnchangedSince : Current;
 
+    internal IEnumerable<string> PeerNodes => FurtherPeers.Select(peer => peer.Node).Prepend(PeerNode);
+
     /// <summary>True if this primary has written only while the secondary of that generation, on that node, was attached.</summary>
     internal bool WasLastPairedWith(string node, GenerationId generation) =>
-        this is { Attached: true, Base.IsNone: true } && PeerNode == node && !generation.IsNone && MapStart == generation;
+        this is { Attached: true, Base.IsNone: true } && PeerNodes.Contains(node) && !generation.IsNone && MapStart == generation;
 
     /// <summary>The last sync point that this content has in common with the copy on that node. 0 if unknown.</summary>
-    internal long SyncPointWith(string node) => node == PeerNode ? SyncPoint : Copies.FirstOrDefault(c => c.Node == node).LeftAt;
+    internal long SyncPointWith(string node) => PeerNodes.Contains(node) ? SyncPoint : Copies.FirstOrDefault(c => c.Node == node).LeftAt;
+
+    /// <summary>
+    /// A copy that had left has a later generation of this content. It returned as a further peer of this copy's primary.
+    /// </summary>
+    internal bool HasRejoined(string node, LineageRecord copy) =>
+        !PeerNodes.Contains(node) && Copies.FirstOrDefault(c => c.Node == node).Content is var left
+        && History.Prepend(Current).TakeWhile(id => id != left).Any(id => id == copy.Target || LineageComparison.IsKnown(copy, id));
 
     /// <summary>The node on which this replica knew that copy. A disk may have moved to a node with another name since.</summary>
     internal string FormerNodeOf(string node, LineageRecord copy) =>
@@ -182,12 +191,20 @@ public sealed record LineageRecord
         return next with { History = next.Bounded([.. announcement.History.Union(History).Where(id => id != Current)]) };
     }
 
-    internal LineageRecord LeavePeer() =>
-        this with { Copies = [.. Copies.Select(c => c.Node == PeerNode ? c with { LeftAt = SyncPoint } : c)] };
+    internal LineageRecord LeavePeersExcept(string node) => this with
+    {
+        Copies = [.. Copies.Select(c => c.Node != node && PeerNodes.Contains(c.Node) ? c with { LeftAt = SyncPoint } : c)],
+        FurtherPeers = [],
+    };
 
-    internal LineageRecord WithOnlyPeer(string node) => NextPeer?.Node == node
-        ? LeavePeer() with { PeerNode = node, PeerLife = NextPeer.Life, NextPeer = null }
-        : this with { NextPeer = null };
+    /// <summary>Swaps a further peer with the partner. Any other node changes nothing.</summary>
+    internal LineageRecord PairedWith(string node) => FurtherPeers.FirstOrDefault(peer => peer.Node == node) is { } further
+        ? this with { PeerNode = node, PeerLife = further.Life,
+            FurtherPeers = [new(PeerNode, PeerLife), .. FurtherPeers.Except([further])] }
+        : this;
+
+    /// <summary>The next attach of a further peer then copies what was not flushed there.</summary>
+    internal IReadOnlyList<FurtherPeer> FurtherPeersWithoutLife() => [.. FurtherPeers.Select(peer => peer with { Life = "" })];
 
     internal LineageRecord WithCopy(string node, GenerationId content) =>
         this with { Copies = [new(node, content), .. Copies.Where(c => c.Node != node).Take(MaxCopies - 1)] };
@@ -211,7 +228,7 @@ public sealed record LineageRecord
     }
 }
 
-public sealed record NextPeer(string Node, string Life);
+public sealed record FurtherPeer(string Node, string Life);
 
 /// <param name="LeftAt">The sync point at which another node took its place, or 0.</param>
 public readonly record struct OtherCopy(string Node, GenerationId Content, long LeftAt = 0);

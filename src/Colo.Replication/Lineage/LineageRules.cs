@@ -80,8 +80,7 @@ internal static class LineageRules
             !former.Attached || next.Attached || next.Current != former.Current || next.Current.IsNone,
             "a primary that loses its secondary begins a generation");
         Invariant.Assert(
-            next.PeerNode == former.PeerNode || isRaised || next.PeerNode == former.NextPeer?.Node,
-            "only an attach or the end of a move changes the peer");
+            isRaised || former.PeerNodes.Contains(next.PeerNode), "only an attach or a further peer replaces the partner");
         Invariant.Assert(
             isRaised || ((next.HasNewLife || !former.HasNewLife) && (next.HasRebooted || !former.HasRebooted)),
             "only an attach shows that a node was not reverted");

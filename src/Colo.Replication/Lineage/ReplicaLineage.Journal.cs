@@ -8,6 +8,20 @@ public sealed partial class ReplicaLineage
     /// <summary>The complete journal that this copy had as the secondary of that generation. Kept until the first resync ends.</summary>
     private (GenerationId Generation, IReadOnlyList<BlockRange> Ranges)? formerPrimary;
 
+    /// <summary>
+    /// The complete journal of this secondary before it was reopened, for example under a new term. The next announcement ends it.
+    /// </summary>
+    private ClosedJournal? closed;
+
+    /// <summary>Call this when the secondary is closed, and pass the result to <see cref="Continue"/> of the next open.</summary>
+    internal ClosedJournal? Close() => JournalOfPrimary() is { } ranges ? new(life, Record.Current, Record.SyncPoint, ranges) : null;
+
+    internal void Continue(ClosedJournal? journal) => closed = journal;
+
+    private IReadOnlyList<BlockRange>? JournalOfPrimary() => CompleteJournal()
+        ?? (closed is { } last && (last.Life, last.Generation, last.SyncPoint) == (life, Record.Current, Record.SyncPoint)
+            ? last.Ranges : null);
+
     /// <summary>With a map, the log also covers marks that were not synced. The journal does not name those.</summary>
     private void LoadJournal()
     {
@@ -45,3 +59,5 @@ public sealed partial class ReplicaLineage
             ? WriteJournal.Intersect([.. dirty.SetRanges()], ranges)
             : dirty.SetRanges();
 }
+
+internal sealed record ClosedJournal(string Life, GenerationId Generation, long SyncPoint, IReadOnlyList<BlockRange> Ranges);

@@ -179,7 +179,7 @@ public sealed partial class ReplicaLineage
             SetExtents(dirty, now.AtRisk);
         }
 
-        return new(now, dirty) { RecentExtents = RecentExtents(), Journal = CompleteJournal() };
+        return new(now, dirty) { RecentExtents = RecentExtents(), Journal = JournalOfPrimary() };
     }
 
     /// <summary>A new term begins a generation. Extents that a crash left in doubt are kept.</summary>
@@ -232,7 +232,7 @@ public sealed partial class ReplicaLineage
                 Base = next.MapStart,
                 UnchangedSince = next.UnchangedSince.IsNone ? next.Current : next.UnchangedSince,
                 PeerLife = "",
-                NextPeer = null,
+                FurtherPeers = next.FurtherPeersWithoutLife(),
                 AtRisk = [.. next.AtRisk.Union(RecentExtents()).Order()],
             };
         }
@@ -297,25 +297,27 @@ public sealed partial class ReplicaLineage
             Suspects = [],
             AtRisk = atRisk,
             PeerLife = peerMayHaveLostWrites ? "" : record.PeerLife,
-            NextPeer = record.NextPeer is { } next ? next with { Life = "" } : null,
+            FurtherPeers = record.FurtherPeersWithoutLife(),
         });
     });
 
     /// <summary>Merges the secondary's dirty grains into this map. Call it before anything is copied.</summary>
+    /// <param name="differences">Narrows a full copy to these grains.</param>
     internal ValueTask<LineageAnnouncement> BeginAttachAsync(
-        AttachPlan plan, string node, string peerNode, LineageReport? peer) => ChangeAsync(async () =>
+        AttachPlan plan, string node, string peerNode, LineageReport? peer, DirtyBitmap? differences = null) => ChangeAsync(async () =>
     {
+        LeaveOthersBehind(peerNode);
+        bool copiesAll = plan == AttachPlan.Full && differences is null;
         bool lostWrites = peer?.Record.Life != record.PeerLife || peerNode != record.PeerNode || peer.Record.HasInterruptedFlush;
-        LineageRecord next = (peerNode == record.PeerNode ? record : record.LeavePeer()) with
+        LineageRecord next = record.LeavePeersExcept(peerNode) with
         {
             Attached = true,
             HasNewLife = false,
             HasRebooted = false,
             HasPendingRepair = false,
-            NeedsVerify = plan != AttachPlan.Full && (record is { HasNewLife: true } or { NeedsVerify: true } or { HasPendingRepair: true }
+            NeedsVerify = !copiesAll && (record is { HasNewLife: true } or { NeedsVerify: true } or { HasPendingRepair: true }
                 || peer?.Record is { HasNewLife: true } or { NeedsVerify: true } or { MayMissWrites: true }),
             PeerNode = peerNode,
-            NextPeer = null,
             PeerLife = peer?.Record.Life ?? "",
             SyncPoint = Math.Max(record.SyncPoint, peer?.Record.SyncPoint ?? 0) + 1,
             PeerSyncPoint = peer?.Record.SyncPoint ?? 0,
@@ -353,9 +355,9 @@ public sealed partial class ReplicaLineage
             next = next.BeginMapAt(from);
         }
 
-        if (plan == AttachPlan.Full)
+        foreach (BlockRange range in copiesAll ? [new(0, LengthBytes)] : differences?.SetRanges() ?? [])
         {
-            map.MarkAll();
+            map.Mark(range);
         }
 
         MarkExtents(suspects);
@@ -370,7 +372,7 @@ public sealed partial class ReplicaLineage
         }
 
         await map.SyncAsync();
-        Invariant.Assert(plan != AttachPlan.Full || Dirty.CountSet == Dirty.GrainCount, "a full copy begins with every grain marked");
+        Invariant.Assert(!copiesAll || Dirty.CountSet == Dirty.GrainCount, "a full copy begins with every grain marked");
         await WriteAsync(next.GiveUpMissingWrites() with { Suspects = [], UnchangedSince = default });
         return Announcement(node, peer, from, plan == AttachPlan.Equal);
     });
@@ -415,7 +417,8 @@ public sealed partial class ReplicaLineage
     /// <summary>Ends the map of a degraded primary. No other copy has the new generation, so the next attach copies everything.</summary>
     internal ValueTask StopTrackingAsync() => ChangeAsync(async () =>
     {
-        await WriteAsync(record.Begin(newGeneration()) with { Base = default, Attached = false, AtRisk = [], NextPeer = null });
+        await WriteAsync(record.Begin(newGeneration()) with { Base = default, Attached = false, AtRisk = [], FurtherPeers = [] });
+        Absent.KeepOnly(_ => false);
         await EndTrackingAsync();
     });
 
@@ -454,7 +457,7 @@ public sealed partial class ReplicaLineage
             Suspects = [],
             AtRisk = [],
             PeerNode = announcement.PrimaryNode,
-            NextPeer = null,
+            FurtherPeers = [],
             SyncPoint = announcement.SyncPoint,
             PeerSyncPoint = announcement.SyncPoint,
             UnchangedSince = default,
@@ -557,6 +560,7 @@ public sealed partial class ReplicaLineage
     private async ValueTask EndTrackingAsync()
     {
         Recent.Clear();
+        closed = null;
         await EndMapAsync();
         await Activity.ClearAsync();
         Journal.Clear();
@@ -565,7 +569,7 @@ public sealed partial class ReplicaLineage
     private async ValueTask EndMapAsync()
     {
         Invariant.Assert(!IsTracking, "the end of a map is stored before its marks are erased");
-        formerPrimary = null;
+        formerPrimary = Absent.IsEmpty ? null : formerPrimary;
         if (map.Dirty.CountSet > 0)
         {
             await map.EraseAsync();
@@ -605,6 +609,6 @@ internal enum AttachPlan
 
     Full,
 
-    /// <summary>A full copy to a further peer. The secondary stays in sync, and the lineage does not change.</summary>
-    Move,
+    /// <summary>A copy to a further peer. The partner stays in sync, and no generation or map begins.</summary>
+    Further,
 }

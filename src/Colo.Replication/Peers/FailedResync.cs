@@ -1,9 +1,10 @@
+using System.Collections.Concurrent;
 using Colo.Blocks;
 using Colo.Contracts;
 
 namespace Colo.Replication;
 
-/// <summary>Remembers the secondary whose resync met a full, failing or hung disk, until a resync completes. Thread-safe.</summary>
+/// <summary>Remembers the secondaries whose resync met a full, failing or hung disk, until one completes. Thread-safe.</summary>
 internal sealed class FailedResync(TimeProvider time)
 {
     /// <summary>Doubles with each failure, because each attempt changes the record twice and meets the same fault again.</summary>
@@ -18,7 +19,7 @@ internal sealed class FailedResync(TimeProvider time)
     /// <summary>Each attempt stalls the guest. But the disk may only be overloaded, and recover without a repair.</summary>
     private static readonly TimeSpan LongestPauseIfLate = TimeSpan.FromMinutes(1);
 
-    private volatile Failure? last;
+    private readonly ConcurrentDictionary<string, Failure> last = new(StringComparer.Ordinal);
 
     private sealed record Failure(PeerReplica Peer, BlockStatus? Status, string Reason, long At, TimeSpan Pause);
 
@@ -43,11 +44,11 @@ internal sealed class FailedResync(TimeProvider time)
             bool isFull = status == BlockStatus.NoSpace;
             TimeSpan longest = isFull ? LongestPauseIfFull : status is null ? LongestPauseIfLate : LongestPauseIfFailing;
             TimeSpan pause = former is null && !isFull ? TimeSpan.Zero : new Backoff(FirstPause, longest).After(former?.Pause ?? default);
-            last = new(secondary, status, reason, time.GetTimestamp(), pause);
+            last[secondary.Link.PeerNode] = new(secondary, status, reason, time.GetTimestamp(), pause);
         }
     }
 
-    public void Forget() => last = null;
+    public void Forget(string node) => last.TryRemove(node, out _);
 
-    private Failure? Of(string node) => last is { } failure && failure.Peer.Link.PeerNode == node ? failure : null;
+    private Failure? Of(string node) => last.GetValueOrDefault(node);
 }

@@ -15,7 +15,7 @@ internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision
     private readonly CancellationTokenSource unthrottle = new();
     private volatile PeerState state = decision switch
     {
-        { Plan: AttachPlan.Move } => PeerState.Copying,
+        { Plan: AttachPlan.Further } => PeerState.Copying,
         { Mode: AttachMode.None } => PeerState.InSync,
         { Mode: AttachMode.Recopy } => PeerState.Recopying,
         _ => PeerState.Resyncing,
@@ -31,12 +31,21 @@ internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision
 
     public PeerState State => state;
 
-    public bool IsBound => state is not (PeerState.Copying or PeerState.Copied or PeerState.Dropped);
+    public bool IsBound => state is not (PeerState.Copying or PeerState.Dropped);
 
     /// <summary>It has every acknowledged write, so it can serve reads that fail on the local disk.</summary>
-    public bool IsComplete => state is PeerState.Copied or PeerState.Recopying or PeerState.Stalled or PeerState.InSync;
+    public bool IsComplete => state is PeerState.Recopying or PeerState.Stalled or PeerState.InSync;
 
-    public bool IsGone => state is PeerState.Dropped or PeerState.Detached;
+    public bool IsGone => state is PeerState.Leaving or PeerState.Dropped or PeerState.Detached;
+
+    /// <summary>Completes when it has left. True if a request that it has failed may be acknowledged, because other peers remain.</summary>
+    public TaskCompletionSource<bool> Excused { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>It may have lost every write since its previous flush. Linux reports that once and drops the pages.</summary>
+    public bool HasFailedFlush { get; set; }
+
+    /// <summary>The generation that names a further peer's disk until its resync has ended.</summary>
+    public GenerationId? ResyncedFrom { get; set; }
 
     /// <summary>How it was attached.</summary>
     public AttachMode Mode { get; } = decision.Mode;
@@ -74,7 +83,7 @@ internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision
     /// <summary>The <see cref="Changes"/> that its last checkpoint contains. Negative before the first one of this link.</summary>
     public long CheckpointedChanges { get; set; } = -1;
 
-    /// <summary>The requests that count for its timeout. The quorum tracks the forwards to the secondary, without allocation.</summary>
+    /// <summary>The requests that count for its timeout. The quorum tracks the forwards, without allocation.</summary>
     public PendingCalls Calls { get; } = new(timeouts.Time);
 
     public TimeSpan UnansweredFor => Calls.Oldest() is { } sent ? time.GetElapsedTime(sent) : TimeSpan.Zero;
@@ -114,7 +123,8 @@ internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision
     /// <summary>Returns false if it is gone. Its tasks may notice that late.</summary>
     public bool TryEnter(PeerState next)
     {
-        for (PeerState now = state; now is not (PeerState.Dropped or PeerState.Detached); now = state)
+        bool isEnd = next is PeerState.Dropped or PeerState.Detached;
+        for (PeerState now = state; now == PeerState.Leaving ? isEnd : now is not (PeerState.Dropped or PeerState.Detached); now = state)
         {
             tasks.Assert(IsTransition(now, next), "a peer follows the transitions of its state");
             if (Interlocked.CompareExchange(ref state, next, now) == now)
@@ -200,9 +210,9 @@ internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision
 
     private static bool IsTransition(PeerState from, PeerState to) => (from, to) switch
     {
-        (PeerState.Copying, PeerState.Copied) => true,
-        (PeerState.Copying or PeerState.Copied, PeerState.Dropped) => true,
-        (PeerState.Copied or PeerState.Resyncing or PeerState.Recopying, PeerState.InSync) => true,
+        (PeerState.Copying or PeerState.Leaving, PeerState.Dropped) => true,
+        (PeerState.Copying or PeerState.Resyncing or PeerState.Recopying, PeerState.InSync) => true,
+        (PeerState.InSync, PeerState.Leaving) or (PeerState.Leaving, PeerState.Detached) => true,
         (PeerState.Recopying or PeerState.Stalled, PeerState.Recopying or PeerState.Stalled) => true,
         (PeerState.Resyncing or PeerState.Recopying or PeerState.Stalled or PeerState.InSync, PeerState.Detached) => true,
         _ => false,

@@ -1,15 +1,12 @@
 namespace Colo.Replication;
 
-/// <summary>A peer is *bound* if the record may name it. Its failure then degrades the primary. README.md shows the transitions.</summary>
+/// <summary>No write is acknowledged without a *bound* peer until the record has changed. README.md shows the transitions.</summary>
 internal enum PeerState
 {
-    /// <summary>A further peer gets a full copy. It is not bound, so its failure only drops it.</summary>
+    /// <summary>A further peer is being overwritten. It is not bound, so its failure only drops it.</summary>
     Copying,
 
-    /// <summary>That copy is complete and flushed, but lacks its checkpoint.</summary>
-    Copied,
-
-    /// <summary>The secondary is being overwritten, and the record says Syncing.</summary>
+    /// <summary>The partner is being overwritten, and the record says Syncing.</summary>
     Resyncing,
 
     /// <summary>It has every acknowledged write. The primary has crashed, and copies from it what may differ.</summary>
@@ -21,7 +18,10 @@ internal enum PeerState
     /// <summary>It has every acknowledged write, and no write is acknowledged without it.</summary>
     InSync,
 
-    /// <summary>It has left before it was bound. Like Detached, this is final.</summary>
+    /// <summary>Its link is closed, and another peer stays. Requests wait until it cannot be promoted.</summary>
+    Leaving,
+
+    /// <summary>The primary goes on replicating without it. Like Detached, this is final.</summary>
     Dropped,
 
     Detached,

@@ -32,12 +32,15 @@ internal sealed record ResyncDecision(AttachMode Mode, AttachPlan Plan, LineageR
     /// <summary>Small, because a guest read may wait for the copy of one grain. With exact ranges it is smaller still.</summary>
     public const int InDoubtGrainBytes = 64 << 10;
 
+    /// <summary>For a copy that the dirty map does not cover. They are compared by digests, unless the mode is Full.</summary>
+    public DirtyBitmap? Differences { get; init; }
+
     /// <summary>Null if the copies are equal. Only the lineage clears bits of its own map, after the secondary has flushed.</summary>
     public DirtyBitmap? GrainsToCopy(ReplicaLineage lineage)
     {
-        if (Mode != AttachMode.Recopy && Plan != AttachPlan.Move)
+        if (Mode != AttachMode.Recopy)
         {
-            return Mode == AttachMode.None ? null : lineage.Dirty;
+            return Mode == AttachMode.None ? null : Plan == AttachPlan.Further ? Differences : lineage.Dirty;
         }
 
         bool isExact = InDoubt is not null && !lineage.Journal.NamesWholeDisk;

@@ -50,16 +50,15 @@ public sealed partial class PrimaryReplica
 
         if (request.Remote != BlockStatus.Ok)
         {
-            ForwardFailed(
-                $"{Describe(request)} failed on the secondary: {request.Remote}",
-                request.Remote,
-                isFlush: request.Kind == RequestKind.Flush || (request.Flags & RequestFlags.ForceUnitAccess) != 0);
+            ForwardFailed($"{Describe(request)} failed on the secondary: {request.Remote}", request.Remote, Flushes(request));
         }
 
         if (request.Local != BlockStatus.Ok)
         {
             errors.Report(ReplicationError.PrimaryDisk, request.Local, $"{Describe(request)} on the primary disk: {request.Local}");
-            DropIncompleteCopy();
+
+            // This disk may have given a further peer older content than the guest has written.
+            peers.DropUnbound();
             if (request.Remote == BlockStatus.Ok && serve.State == ServeState.Replicating)
             {
                 if (Attached is { IsComplete: true })
@@ -83,13 +82,16 @@ public sealed partial class PrimaryReplica
         serve.HoldOrEnd(request);
     }
 
-    void IQuorumOwner.HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status) =>
-        PeerFailed(next, $"{Describe(request)} failed on {next.Link.PeerNode}: {status}", status);
+    void IQuorumOwner.HandleFailureOf(PeerReplica peer, QuorumRequest request, BlockStatus status) =>
+        PeerFailed(peer, $"{Describe(request)} failed on {peer.Link.PeerNode}: {status}", status, Flushes(request));
 
     ValueTask<BlockStatus> IQuorumOwner.RepeatAsync(QuorumRequest request) =>
         WriteSlowAsync(request.Guest!, request.Kind, request.Range, request.Source, request.Flags);
 
     void IQuorumOwner.HandleBug(Exception bug) => StopAfter(bug);
+
+    private static bool Flushes(QuorumRequest request) =>
+        request.Kind == RequestKind.Flush || (request.Flags & RequestFlags.ForceUnitAccess) != 0;
 
     private static string Describe(QuorumRequest request) =>
         request.Kind == RequestKind.Flush ? "a flush" : $"{(request.Kind == RequestKind.Zero ? "zeroes" : "a write")} at {request.Range}";
@@ -259,6 +261,6 @@ public sealed partial class PrimaryReplica
             PeerFailed(peer, $"a read failed on the secondary: {answer}", answer);
         }
 
-        return answer == BlockStatus.Ok;
+        return answer == BlockStatus.Ok || (peer.State == PeerState.Leaving && await peer.Excused.Task);
     }
 }

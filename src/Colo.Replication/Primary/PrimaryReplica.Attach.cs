@@ -4,12 +4,12 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// Attaches a secondary. The primary checks it, records Syncing before it copies anything, and switches to Replicating while no write is in
+/// Attaches the partner. The primary checks it, records Syncing before it copies anything, and switches to Replicating while no write is in
 /// flight. It records InSync at once or at the end of the resync.
 /// </summary>
 public sealed partial class PrimaryReplica
 {
-    private PeerReplica? Attached => peers.Secondary;
+    private PeerReplica? Attached => peers.Partner;
 
     /// <summary>
     /// Returns when writes are forwarded and any resync has started. See <see cref="ResyncCompletion"/> for its end. The replica owns the
@@ -33,10 +33,15 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private async ValueTask DetachAsync(Term term, bool isRequested, CancellationToken token)
+    private async ValueTask DetachAsync(Term term, string node, bool isRequested, CancellationToken token)
     {
         await CheckTermAsync(term);
         await Confirmed.WaitAsync(token);
+        if (await TryDetachOneAsync(node, isRequested, token))
+        {
+            return;
+        }
+
         if (isRequested)
         {
             RequireEveryWrite();
@@ -60,6 +65,12 @@ public sealed partial class PrimaryReplica
         }
 
         await Confirmed.WaitAsync(token);
+        if (serve.State == ServeState.Replicating)
+        {
+            await AttachFurtherAsync(link, mode, token);
+            return true;
+        }
+
         (PeerReplica added, AttachPlan plan) = await ForwardToAsync(link, mode, token);
         if (State == ReplicationState.None)
         {
@@ -80,15 +91,16 @@ public sealed partial class PrimaryReplica
 
         RequestGrowthIfMissed(link);
         RequireCompatible(link);
-        if (await WaitForStateAsync(state => state is ServeState.Degraded or ServeState.Waiting or ServeState.Replicating, token)
-            == ServeState.Replicating)
+        await WaitForStateAsync(state => state is ServeState.Degraded or ServeState.Waiting, token);
+        await RequireNamedAsync(link.PeerNode, token);
+        await StoreLineageAsync(lineage.Record.FurtherPeers.Count > 0 ? lineage.PairWithAsync(link.PeerNode) : default);
+        ResyncDecision decision = await DecideAsync(link, mode, token);
+        if (records.HasCandidateBeside(link.PeerNode))
         {
-            throw Refused("a secondary is already attached. Detach it first");
+            // The others will miss the new generation and the next write. They return as further peers.
+            RequireRecorded(await records.KeepOnlyAsync(link.PeerNode, token), link.PeerNode);
         }
 
-        await RequireNamedAsync(link.PeerNode, token);
-        await StoreLineageAsync(lineage.Record.NextPeer is not null ? lineage.AdoptIfNextPeerAsync(link.PeerNode) : default);
-        ResyncDecision decision = await DecideAsync(link, mode, token);
         LineageAnnouncement announcement = await BeginAttachAsync(link, decision);
         if (decision.Mode is AttachMode.Full or AttachMode.Bitmap)
         {
@@ -162,7 +174,7 @@ public sealed partial class PrimaryReplica
     /// <summary>A larger secondary cannot be attached, but it may have writes that this disk has lost.</summary>
     private void RequestGrowthIfMissed(IReplicationLink link)
     {
-        if (serve.State == ServeState.Waiting && records.Current is { } record && record.Secondary == link.PeerNode
+        if (serve.State == ServeState.Waiting && records.Current is { } record && record.ReplicatesTo(link.PeerNode)
             && link.LengthBytes > LengthBytes && link.LengthBytes <= record.MinSizeBytes)
         {
             Reopening.SizeBytes = link.LengthBytes;
@@ -216,9 +228,11 @@ public sealed partial class PrimaryReplica
     private async Task<LineageAnnouncement> BeginAttachAsync(IReplicationLink link, ResyncDecision decision)
     {
         LineageRecord before = lineage.Record;
-        Task<LineageAnnouncement> begun = lineage.BeginAttachAsync(decision.Plan, options.Node, link.PeerNode, decision.Peer).AsTask();
+        Task<LineageAnnouncement> begun =
+            lineage.BeginAttachAsync(decision.Plan, options.Node, link.PeerNode, decision.Peer, decision.Differences).AsTask();
         await StoreLineageAsync(new(begun));
         losses.NoteChangeSince(before);
+        lineage.Absent.KeepOnly(node => node != link.PeerNode && records.Current!.ReplicatesTo(node));
         return await begun;
     }
 
@@ -308,6 +322,8 @@ public sealed partial class PrimaryReplica
             tasks.Assert(!outOfSync.HasWrittenDegraded, "a secondary counts as complete only if no write was acknowledged without it");
         }
 
+        tasks.Assert(!records.HasCandidateBeside(added.Link.PeerNode), "every copy that can be promoted gets each write");
+        departures.TryRemove(added.Link.PeerNode, out _);
         pacer.Reset();
         bool isAdded = peers.TryAdd(added);
         tasks.Assert(isAdded, "the former secondary is disconnected before an attach");

@@ -123,12 +123,18 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Every bound peer gets it. The checkpoint that completes a next secondary leaves that of the present one alone.</summary>
+    /// <summary>Every bound peer gets it. The checkpoint that completes a further peer leaves those of the others alone.</summary>
     private async Task<BlockStatus> SendCheckpointAsync(PeerReplica with)
     {
-        BlockStatus[] answers = await Task.WhenAll(peers.Beside(with).Where(peer => peer.IsBound == with.IsBound)
-            .Select(peer => peer.Calls.WaitAsync(peer.Link.CheckpointAsync(Epoch)).AsTask()));
+        PeerReplica[] receivers = with.ResyncedFrom is null ? peers.Beside(with) : [with];
+        BlockStatus[] answers = await Task.WhenAll(receivers.Where(peer => peer.IsBound || peer == with).Select(SendAsync));
         return answers.FirstOrDefault(answer => answer != BlockStatus.Ok, BlockStatus.Ok);
+
+        async Task<BlockStatus> SendAsync(PeerReplica peer) =>
+            await peer.Calls.WaitAsync(peer.Link.CheckpointAsync(Epoch)) is not BlockStatus.Ok and var failure
+            && !(peer != with && peer.IsGone && await peer.Excused.Task)
+                ? failure
+                : BlockStatus.Ok;
     }
 
     private ReplicationException CheckpointFailed(string reason) => new(

@@ -42,6 +42,11 @@ public sealed partial class PrimaryReplica
     private PeerReplica? CompleteSecondary =>
         serve.State == ServeState.Replicating && Attached is { } secondary && (secondary.IsComplete || IsRecordedInSync) ? secondary : null;
 
+    private PeerReplica[] CompletePeers =>
+        CompleteSecondary is { } partner ? [partner, .. peers.Beside(partner).Where(peer => peer != partner && peer.IsComplete)] : [];
+
+    IReadOnlyList<PeerReplica> IPeerOwner.CompletePeers => CompletePeers;
+
     private PeerReplica? RecopySource => Attached is { State: PeerState.Recopying or PeerState.Stalled } secondary ? secondary : null;
 
     /// <summary>
@@ -81,20 +86,21 @@ public sealed partial class PrimaryReplica
         }
 
         bool isInSync = serve.State == ServeState.Replicating && outOfSync.InDoubt is null;
-        PeerReplica? secondary = isInSync && Attached is { IsComplete: true } attached ? attached : null;
-        verifies.Start(new(id, bytesPerSecond, first ?? []), secondary, IsSingleCopy, RequireUnused);
+        PeerReplica[] complete = isInSync && Attached is { IsComplete: true } ? CompletePeers : [];
+        verifies.Start(new(id, bytesPerSecond, first ?? []), complete, IsSingleCopy, RequireUnused);
 
-        // A choice writes past the guests' caches, the dirty map, and the peer of a move.
+        // A choice writes past the guests' caches, the dirty map, and every copy that is not in sync.
         void RequireUnused()
         {
-            bool isSettled = peers.Next is null && outOfSync.HasAllContent && (secondary is null
+            bool reachesAll = records.Current?.Secondaries.Count == complete.Length && peers.All.Length == complete.Length;
+            bool isSettled = reachesAll && outOfSync.HasAllContent && (complete is []
                 ? IsSingleCopy && !lineage.IsTracking
                 : serve.State == ServeState.Replicating);
             if (IsInUse() || !isSettled)
             {
                 throw Refused(IsInUse()
                     ? "the volume is in use, and its guest may have cached the primary's version. Stop the pod or VM first"
-                    : "a copy is being moved, added, removed or repaired. Try again after that");
+                    : "a copy is away, or being moved, added, removed or repaired. Try again after that");
             }
         }
     }

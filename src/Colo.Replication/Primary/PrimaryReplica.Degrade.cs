@@ -3,7 +3,7 @@ using Colo.Blocks;
 namespace Colo.Replication;
 
 /// <summary>
-/// Handles the loss of the secondary. The state becomes Suspended at once, and Degraded when the record says Stale. If the record names
+/// Handles the loss of the last peer. The state becomes Suspended at once, and Degraded when the record says Stale. If the record names
 /// another primary, this one is fenced. A wrong order in <see cref="DegradeAsync"/> would lose acknowledged writes.
 /// </summary>
 public sealed partial class PrimaryReplica
@@ -22,49 +22,21 @@ public sealed partial class PrimaryReplica
         shutdownBegun.TrySetResult();
     }
 
-    PeerReplica? IPeerOwner.Secondary => Attached;
-
-    PeerReplica? IPeerOwner.CompleteSecondary => CompleteSecondary;
-
     Task<bool> IPeerOwner.TryStoreSyncPointAsync(PeerReplica secondary) => TryStoreSyncPointAsync(secondary);
 
-    void IPeerOwner.ForwardFailed(string reason, BlockStatus status, bool isFlush) => ForwardFailed(reason, status, isFlush);
-
-    /// <summary>Drops a copy that is still being built. Ignores a former peer, whose requests may end late.</summary>
-    private void PeerFailed(PeerReplica peer, string reason, BlockStatus status, bool isFlush = false)
-    {
-        if (peers.TryDrop(peer))
-        {
-            failedMove.Note(peer, status, reason);
-        }
-        else if (peers.All.Contains(peer))
-        {
-            ForwardFailed(reason, status, isFlush);
-        }
-    }
-
-    /// <summary>Degrades after any failed request to the secondary. Called on the I/O path.</summary>
-    /// <param name="isFlush">After a failed flush, the secondary may have lost every write since the previous one. Linux reports that once
-    /// and drops the pages.</param>
+    /// <summary>For a request that went to the only peer.</summary>
     private void ForwardFailed(string reason, BlockStatus status, bool isFlush = false)
     {
-        PeerReplica? secondary = Attached;
-        bool isDiskError = status != BlockStatus.Shutdown && secondary is { Link.Lost.IsCompleted: false };
-        bool hasFailedFlush = isFlush && isDiskError;
-        if (secondary is { State: PeerState.Resyncing }
-            && (status == BlockStatus.NoSpace || hasFailedFlush || (isDiskError && !IsRecordedInSync)))
+        if (Attached is { } partner)
         {
-            failedResync.Note(secondary, status, reason);
+            PeerFailed(partner, reason, status, isFlush);
         }
-
-        Degrade(reason, status, ServeState.Replicating, mayHaveLostWrites: hasFailedFlush, defers: IsOrderlyLoss(secondary));
     }
 
     /// <param name="status">Ok for a requested detach. Any other status is latched as <see cref="ReplicationError.Forward"/>.</param>
     /// <param name="from">The call does nothing in any other state.</param>
-    /// <param name="mayHaveLostWrites">The next resync copies everything that the secondary had not flushed.</param>
     /// <param name="defers">See <see cref="DeferStaleAsync"/>.</param>
-    private void Degrade(string reason, BlockStatus status, ServeState from, bool mayHaveLostWrites = false, bool defers = false)
+    private void Degrade(string reason, BlockStatus status, ServeState from, bool defers = false)
     {
         if (!serve.TryChange([from], ServeState.Suspended, reason))
         {
@@ -77,7 +49,7 @@ public sealed partial class PrimaryReplica
             errors.Report(ReplicationError.Forward, status, reason);
         }
 
-        tasks.Own(Task.Run(() => DegradeAsync(reason, mayHaveLostWrites, from)));
+        tasks.Own(Task.Run(() => DegradeAsync(reason, from)));
     }
 
     /// <summary>
@@ -109,10 +81,11 @@ public sealed partial class PrimaryReplica
     /// Records Stale, then marks the ranges that may be on one disk only, then releases the acknowledgements. In this order no acknowledged
     /// write is lost or missed by the next resync.
     /// </summary>
-    private async Task DegradeAsync(string reason, bool mayHaveLostWrites, ServeState from)
+    private async Task DegradeAsync(string reason, ServeState from)
     {
         tasks.Assert(from != ServeState.Waiting || !isRolledBack, "a primary never gives up a secondary that is newer than itself");
         BlockRange[] unreadable = [.. peers.All.SelectMany(peer => peer.Unreadable)];
+        bool mayHaveLostWrites = peers.All.Any(peer => peer.HasFailedFlush);
         peers.CloseAll();
         if (isDeferring && !await DeferStaleAsync())
         {
@@ -256,7 +229,7 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    /// <summary>Degrades if a forward, a checkpoint or a resync request has timed out. Runs four times per timeout.</summary>
+    /// <summary>Ends a peer if a forward, a checkpoint or a resync request has timed out. Runs four times per timeout.</summary>
     private void CheckPeerTimeout()
     {
         // Send forwards that are stuck behind a hung local disk. They are not the secondary's fault.
@@ -267,23 +240,30 @@ public sealed partial class PrimaryReplica
 
         // The link's thread writes to the local disk. Meanwhile it reads neither the secondary's answers nor the end of the connection.
         long? oldestCall = quorum.OldestLocalCall();
-        (oldestCall is null ? null : Attached)?.Link.CheckConnection();
+        Array.ForEach(oldestCall is null ? [] : peers.All, peer => peer.Link.CheckConnection());
         if (quorum.TakeLinkBlockedTime() >= timeouts.CheckInterval / 2
             || (oldestCall is { } started && time.GetElapsedTime(started) >= PendingCalls.SlowDiskCall))
         {
             timeouts.NoteSlowDisk();
         }
 
-        if (peers.Next is { UnansweredFor: var waited } next && waited >= timeouts.ForDisk && next.IsOverdue(waited))
+        foreach (PeerReplica peer in peers.All.Where(peer => !peer.IsGone))
         {
-            PeerFailed(next, $"{next.Link.PeerNode} has not answered a request for {waited.TotalSeconds:F1} s", BlockStatus.IoError);
-        }
+            TimeSpan oldest = new[] { quorum.OldestForwardTo(peer), peer.UnansweredFor }.Max();
+            if ((peer.IsBound || oldest >= timeouts.ForDisk) && peer.IsOverdue(oldest))
+            {
+                if (peer.IsBound)
+                {
+                    NotePeerTimeout();
+                }
+                else
+                {
+                    failedResync.Note(peer, status: null);
+                }
 
-        TimeSpan oldest = new[] { quorum.OldestForward(), Attached?.UnansweredFor ?? TimeSpan.Zero }.Max();
-        if (Attached?.IsOverdue(oldest) == true)
-        {
-            NotePeerTimeout();
-            ForwardFailed($"the secondary has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
+                string name = peers.All.Length > 1 ? peer.Link.PeerNode : "the secondary";
+                PeerFailed(peer, $"{name} has not answered a request for {oldest.TotalSeconds:F1} s", BlockStatus.IoError);
+            }
         }
     }
 }

@@ -61,10 +61,11 @@ public sealed partial class PrimaryReplica
         while (!serve.IsOver && !limit.IsCancellationRequested)
         {
             Task changed = serve.Changed;
+            PeerReplica? leaving = peers.Leaving;
             switch (serve.State)
             {
-                case ServeState.Replicating:
-                    // A peer that lacks the history has ended this state, and an attach sends it before the state begins.
+                case ServeState.Replicating when leaving is null:
+                    // A peer that lacks the history has left or ended this state, and an attach sends it before the state begins.
                     return true;
                 case ServeState.Degraded:
                     // A forced failover may have promoted the Stale copy.

@@ -76,7 +76,7 @@ public sealed partial class PrimaryReplica
 
     private ValueTask<BlockStatus> ReadPieceAsync(GuestConnection guest, long offsetBytes, Memory<byte> destination)
     {
-        if (serve.State is not (ServeState.Replicating or ServeState.Degraded) || !IsLocalDiskCurrent)
+        if (serve.State is not (ServeState.Replicating or ServeState.Degraded) || serve.HoldsReads || !IsLocalDiskCurrent)
         {
             return ReadSlowAsync(guest, offsetBytes, destination);
         }
@@ -135,6 +135,12 @@ public sealed partial class PrimaryReplica
             {
                 IReplicationLink? link = CompleteSecondary?.Link;
                 BlockStatus read = link is null ? BlockStatus.Shutdown : await link.ReadAsync(offsetBytes, destination);
+                if (read == BlockStatus.IoError
+                    && await ReadRepair.ReadFromAnyAsync(CompletePeers.Skip(1), offsetBytes, destination) is not null)
+                {
+                    return BlockStatus.Ok;
+                }
+
                 if (read == BlockStatus.Ok || (link is { Lost.IsCompleted: false } && serve.State == ServeState.Replicating))
                 {
                     return read;
@@ -166,11 +172,11 @@ public sealed partial class PrimaryReplica
         }
 
         using Scope entered = await gate.EnterScopeAsync();
-        return CompleteSecondary is { } peer && await TryReadEitherAsync(peer.Link, range, destination) ? BlockStatus.Ok : localStatus;
+        return CompletePeers is [_, ..] complete && await TryReadEitherAsync(complete, range, destination) ? BlockStatus.Ok : localStatus;
     }
 
-    /// <summary>Takes only the bad blocks from the secondary, because its other ones may be damaged too.</summary>
-    private async Task<bool> TryReadEitherAsync(IReplicationLink remote, BlockRange range, Memory<byte> destination)
+    /// <summary>Takes only the bad blocks from a secondary, because its other ones may be damaged too.</summary>
+    private async Task<bool> TryReadEitherAsync(PeerReplica[] complete, BlockRange range, Memory<byte> destination)
     {
         BlockRange blocks = range.ExpandTo(ChecksumFormat.BlockBytes, LengthBytes);
         foreach (BlockRange block in blocks.Split(ChecksumFormat.BlockBytes))
@@ -183,7 +189,7 @@ public sealed partial class PrimaryReplica
                 continue;
             }
 
-            if (await remote.ReadAsync(part.Offset, bytes) != BlockStatus.Ok)
+            if (await ReadRepair.ReadFromAnyAsync(complete, part.Offset, bytes) is null)
             {
                 return false;
             }

@@ -108,7 +108,8 @@ public sealed partial class PrimaryReplica
         }
     }
 
-    private bool CanZeroFast => local.Capabilities.CanZeroFast && quorum.Remote is null or { Capabilities.CanZeroFast: true };
+    private bool CanZeroFast =>
+        local.Capabilities.CanZeroFast && Array.TrueForAll(peers.All, static peer => peer.Link.Capabilities.CanZeroFast);
 
     /// <summary>Handles write-zeroes and requests that must wait. A request never starts if its connection ends meanwhile.</summary>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder<>))]
@@ -218,6 +219,7 @@ public sealed partial class PrimaryReplica
         Invariant.Assert(
             !wasTracked || (lineage.Dirty.IsAllSet(range) && lineage.Activity.IsHot(range)) || !lineage.IsTracking,
             "the dirty map and the activity log have a degraded write before the disk does");
+        lineage.Absent.Mark(range);
         return kind == RequestKind.Zero
             ? ZeroFallback.WriteZeroesAsync(local, range, flags)
             : local.WriteAsync(range.Offset, source, flags);

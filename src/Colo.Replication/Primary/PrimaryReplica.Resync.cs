@@ -18,7 +18,7 @@ public sealed partial class PrimaryReplica
         LineageReport? peer = await link.ReadLineageAsync(token);
         bool waits = serve.State == ServeState.Waiting;
         VolumeRecord record = records.Current!;
-        bool isItsSecondary = record.SecondaryState == SecondaryState.InSync && record.Secondary == link.PeerNode;
+        bool isItsSecondary = record.IsInSync(link.PeerNode);
         if (requested is AttachMode.None or AttachMode.Full && peer is { Record.Current.IsNone: false })
         {
             // These modes compare no lineages, and copy nothing back.
@@ -40,7 +40,10 @@ public sealed partial class PrimaryReplica
                 return new(requested, AttachPlan.Full, peer);
             default:
                 ResyncDecision decision = await ByLineageAsync(link, peer, waits && isItsSecondary);
-                return requested == AttachMode.Auto || decision.Plan is AttachPlan.Rejoin or AttachPlan.Equal
+
+                // Another copy in sync may have writes that both of these lack.
+                bool mayResync = requested == AttachMode.Auto && !records.HasCandidateBeside(link.PeerNode);
+                return mayResync || decision.Plan is AttachPlan.Rejoin or AttachPlan.Equal
                     ? decision
                     : throw new ReplicationException(
                         ReplicationFault.NeedsResync,
@@ -65,8 +68,41 @@ public sealed partial class PrimaryReplica
         }
 
         LineageRecord own = lineage.Record;
+        (LineageVerdict verdict, bool isReverted) = await JudgeAsync(link.PeerNode, peer, isRecordedInSync);
+        bool isPeerReverted = peer.Record.IsRolledBack || own.HasSeenNewer(link.PeerNode, peer.Record);
+        IReadOnlyList<int> suspects = own.SuspectsWith(peer);
+
+        // A recopy takes the secondary's content. After an interrupted flush there, that is right only if this copy is no better.
+        bool lostWrites = peer.Record.Life != own.PeerLife
+            || (peer.Record.HasInterruptedFlush && suspects.Count > 0 && own is { MayBeIncomplete: false, HasInterruptedFlush: false });
+        return verdict switch
+        {
+            // The map and the sync points describe the last peer only. A copy on another node may be a clone of an older state of it.
+            _ when verdict == LineageVerdict.Full || (own.PeerNode.Length > 0 && own.PeerNode != link.PeerNode) =>
+                Returning(link.PeerNode, peer),
+
+            // One of the two was restored from an old copy. No map names the writes that it has lost.
+            _ when isReverted || isPeerReverted => new(AttachMode.Full, AttachPlan.Full, peer),
+
+            LineageVerdict.Same when isRecordedInSync && !lostWrites =>
+                new(suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, suspects),
+
+            // After a switchover. The record stays InSync, so the former primary remains a failover candidate.
+            LineageVerdict.FromBitmap when isRecordedInSync && IsUnchangedSinceBase(peer) => new(AttachMode.None, AttachPlan.Equal, peer),
+
+            // A map that starts at this attach would miss degraded writes that are running now.
+            _ when own.Base.IsNone && serve.State != ServeState.Waiting => new(AttachMode.Full, AttachPlan.Full, peer),
+            _ => new(AttachMode.Bitmap, AttachPlan.Bitmap, peer),
+        };
+    }
+
+    /// <exception cref="ReplicationException">The copy must not be overwritten.</exception>
+    private async Task<(LineageVerdict Verdict, bool IsReverted)> JudgeAsync(string node, LineageReport peer, bool isRecordedInSync)
+    {
+        LineageRecord own = lineage.Record;
         LineageDecision found = LineageComparison.Compare(own, peer.Record, options.ForcedTerm);
-        long common = own.SyncPointWith(own.FormerNodeOf(link.PeerNode, peer.Record));
+        string formerNode = own.FormerNodeOf(node, peer.Record);
+        long common = own.HasRejoined(formerNode, peer.Record) ? 0 : own.SyncPointWith(formerNode);
         bool isReverted = common > 0 && common < peer.Record.PeerSyncPoint;
         bool isDiscarded = peer.Record.Term < Math.Max(options.ForcedTerm.Value, own.ForcedTerm);
         if ((isReverted && common < peer.Record.CompleteAt && !isDiscarded) || (isRecordedInSync && HasForgottenGuest(own, peer.Record)))
@@ -82,38 +118,24 @@ public sealed partial class PrimaryReplica
                 $"it has writes that the primary lacks, because the primary was restored from an old copy. {LineageComparison.Advice}");
         }
 
-        bool isPeerReverted = peer.Record.IsRolledBack || own.HasSeenNewer(link.PeerNode, peer.Record);
-        IReadOnlyList<int> suspects = own.SuspectsWith(peer);
-
-        // A recopy takes the secondary's content. After an interrupted flush there, that is right only if this copy is no better.
-        bool lostWrites = peer.Record.Life != own.PeerLife
-            || (peer.Record.HasInterruptedFlush && suspects.Count > 0 && own is { MayBeIncomplete: false, HasInterruptedFlush: false });
-        return found.Verdict switch
-        {
-            LineageVerdict.Unrelated =>
-                throw new ReplicationException(ReplicationFault.Unrelated, $"{link.PeerNode} is refused: {found.Reason}"),
-            LineageVerdict.Full => new(AttachMode.Full, AttachPlan.Full, peer),
-
-            // One of the two was restored from an old copy. No map names the writes that it has lost.
-            _ when isReverted || isPeerReverted => new(AttachMode.Full, AttachPlan.Full, peer),
-
-            // The map and the sync points describe the last peer only. A copy on another node may be a clone of an older state of it.
-            _ when own.PeerNode.Length > 0 && own.PeerNode != link.PeerNode => new(AttachMode.Full, AttachPlan.Full, peer),
-            LineageVerdict.Same when isRecordedInSync && !lostWrites =>
-                new(suspects.Count == 0 ? AttachMode.None : AttachMode.Recopy, AttachPlan.Rejoin, peer, suspects),
-
-            // After a switchover. The record stays InSync, so the former primary remains a failover candidate.
-            LineageVerdict.FromBitmap when isRecordedInSync && IsUnchangedSinceBase(peer) => new(AttachMode.None, AttachPlan.Equal, peer),
-
-            // A map that starts at this attach would miss degraded writes that are running now.
-            _ when own.Base.IsNone && serve.State != ServeState.Waiting => new(AttachMode.Full, AttachPlan.Full, peer),
-            _ => new(AttachMode.Bitmap, AttachPlan.Bitmap, peer),
-        };
+        return found.Verdict == LineageVerdict.Unrelated
+            ? throw new ReplicationException(ReplicationFault.Unrelated, $"{node} is refused: {found.Reason}")
+            : (found.Verdict, isReverted);
     }
+
+    /// <summary>
+    /// For a copy that the dirty map does not cover. Without an absence, one of several secondaries is compared as a whole, because it
+    /// has probably missed little.
+    /// </summary>
+    private ResyncDecision Returning(string node, LineageReport peer) =>
+        (lineage.DifferencesOf(options.Node, node, peer)
+            ?? (records.Current!.OtherSecondaries.Count > 0 && !peer.Record.Current.IsNone ? lineage.AllGrains() : null)) is { } differences
+            ? new(AttachMode.Bitmap, AttachPlan.Full, peer) { Differences = differences }
+            : new(AttachMode.Full, AttachPlan.Full, peer);
 
     /// <summary>A copy grows only to the size in the record. So the record was reverted together with this node.</summary>
     private bool HasForgottenGrowth(IReplicationLink link) =>
-        serve.State == ServeState.Waiting && records.Current is { } record && record.Secondary == link.PeerNode
+        serve.State == ServeState.Waiting && records.Current is { } record && record.ReplicatesTo(link.PeerNode)
         && link.LengthBytes > Math.Max(LengthBytes, record.MinSizeBytes);
 
     private Task NoteRolledBackAsync()
@@ -270,7 +292,7 @@ public sealed partial class PrimaryReplica
             await RecordInSyncAsync(secondary, secondary.Stopped);
             secondary.TryEnter(PeerState.InSync);
             losses.Resynced();
-            failedResync.Forget();
+            failedResync.Forget(secondary.Link.PeerNode);
             return serve.State == ServeState.Replicating;
         }
         catch (ReplicationException e) when (e.Fault == ReplicationFault.CheckpointFailed)

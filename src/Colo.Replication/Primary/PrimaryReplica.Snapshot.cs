@@ -3,7 +3,7 @@ using Colo.Contracts;
 
 namespace Colo.Replication;
 
-// The point in time of a snapshot. No write is in flight while both copies switch to its layer, so they hold the same content.
+// The point in time of a snapshot. No write is in flight while the copies switch to its layer, so they hold the same content.
 public sealed partial class PrimaryReplica
 {
     /// <summary>Writes wait for at most this time if a flush in flight is slow. The snapshot is then attempted again.</summary>
@@ -17,7 +17,7 @@ public sealed partial class PrimaryReplica
     /// <summary>The disk is being repaired, and the guest reads other content than it has.</summary>
     private bool IsDiskBehind => outOfSync.InDoubt is not null || !HasAllContent || disk.HasFailedFlush || IsRecovering;
 
-    /// <param name="withSecondary">If the secondary is not in sync or fails, only this copy switches.</param>
+    /// <param name="withSecondary">A secondary that is not in sync or fails does not switch.</param>
     /// <param name="holds">Writes keep waiting until <see cref="ConfirmCutAsync"/>.</param>
     internal async Task SwitchLayerAsync(
         LayeredDisk layers, SnapshotIdentity snapshot, bool withSecondary, bool holds, CancellationToken token)
@@ -28,15 +28,16 @@ public sealed partial class PrimaryReplica
         {
             await gate.DrainAsync().WaitAsync(CutDrainTimeout, time, token);
             RequireCuttable();
-            PeerReplica? equal = withSecondary && serve.State == ServeState.Replicating && IsRecordedInSync ? Attached : null;
-            long? drained = equal?.Changes;
+            PeerReplica[] equal = withSecondary
+                ? [.. CompletePeers.Where(peer => peer.IsComplete && records.IsInSync(peer.Link.PeerNode))] : [];
+            long drained = equal.Sum(peer => peer.Changes);
             if (!layers.TrySwitch(snapshot.Id))
             {
                 throw Refused($"the layer {snapshot.Id} is not prepared");
             }
 
-            _ = equal is { IsComplete: true } ? await equal.Calls.WaitAsync(equal.Link.SwitchLayerAsync(snapshot.Number)) : BlockStatus.Ok;
-            tasks.Assert(equal?.Changes == drained, "no write is forwarded while both copies switch to a snapshot's layer");
+            await Task.WhenAll(equal.Select(peer => peer.Calls.WaitAsync(peer.Link.SwitchLayerAsync(snapshot.Number)).AsTask()));
+            tasks.Assert(equal.Sum(peer => peer.Changes) == drained, "no write is forwarded while the copies switch to a snapshot's layer");
         }
         catch (Exception e)
         {

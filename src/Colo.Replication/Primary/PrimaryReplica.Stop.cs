@@ -17,11 +17,11 @@ public sealed partial class PrimaryReplica
 
     private bool MayDeferStale => IsRecordedInSync && !IsDiskBehind && !disk.Condition.MayBeIncomplete;
 
-    /// <summary>The link has ended, and one of its two agents is stopping. The end of a move needs the record to change at once.</summary>
+    /// <summary>The link has ended, and one of its two agents is stopping.</summary>
     private bool IsOrderlyLoss(PeerReplica? secondary) =>
         secondary is { IsComplete: true, Link: var link }
         && (link.HasPeerStopped || (timeouts.IsHandingOver && link.Lost.IsCompleted))
-        && peers.Next is null && MayDeferStale && (!RecoversCheckpoint || secondary.CheckpointedChanges == secondary.Changes);
+        && MayDeferStale && (!RecoversCheckpoint || secondary.CheckpointedChanges == secondary.Changes);
 
     private void NoteUse()
     {

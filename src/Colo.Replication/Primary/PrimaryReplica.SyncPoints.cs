@@ -47,12 +47,13 @@ public sealed partial class PrimaryReplica
         using Scope syncPointTurn = await secondary.StoringSyncPoint.LockAsync(CancellationToken.None);
         try
         {
-            bool settles = durableRequests >= secondary.RequestsAtSyncPoint;
+            long before = secondary.SyncPoint;
 
-            // The next number claims that this copy has the previous one. This call writes only if the last one failed.
-            bool isStored = await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
-                && !(await Task.WhenAll(peers.Beside(secondary).Select(peer => TrySendSyncPointAsync(peer, settles && peer == secondary))))
-                    .Contains(false)
+            // The next number claims that every candidate has the previous one. The first call writes only if the last one failed.
+            bool isStored = peers.Leaving is null
+                && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
+                && !(await Task.WhenAll(peers.Beside(secondary).Select(peer => TrySendSyncPointAsync(peer, Settles(peer))))).Contains(false)
+                && secondary.SyncPoint > before
                 && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint);
             tasks.Assert(!isStored || Lineage.SyncPoint >= secondary.SyncPoint, "a sync point counts only when both copies have stored it");
             secondary.UnstoredSyncPoints = 0;
@@ -68,6 +69,8 @@ public sealed partial class PrimaryReplica
             secondary.UnstoredSyncPoints = Math.Min(secondary.UnstoredSyncPoints + 1, MaxUnstoredSyncPoints);
             return false;
         }
+
+        bool Settles(PeerReplica peer) => durableRequests >= peer.RequestsAtSyncPoint && (peer == secondary || peer.IsComplete);
     }
 
     private async Task<bool> TrySendSyncPointAsync(PeerReplica secondary, bool settles)

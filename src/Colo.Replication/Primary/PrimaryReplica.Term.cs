@@ -65,6 +65,7 @@ public sealed partial class PrimaryReplica
     private async Task<bool> ConfirmTermAsync(bool isReopened, CancellationToken token)
     {
         RecordOutcome outcome = await records.ConfirmAsync(token);
+        lineage.ExpectSurvivors(records.Current!.Secondaries.Select(copy => copy.Node));
         if (outcome == RecordOutcome.Recorded && isReopened)
         {
             outcome = await records.FenceFormerUpdatesAsync(token);
@@ -94,7 +95,8 @@ public sealed partial class PrimaryReplica
         // The record may have been reverted together with this node, or rebuilt from its report. The secondary may be the newer copy.
         VolumeRecord record = records.Current!;
         bool waits = record.SecondaryState == SecondaryState.InSync
-            || (isReopened && Lineage.MayBeReverted && Lineage.PeerNode == record.Secondary);
+            || (isReopened && Lineage.MayBeReverted
+                && (Lineage.PeerNode == record.Secondary || Lineage.PeerNodes.Any(record.ReplicatesTo)));
         if (!waits)
         {
             // The previous process may have died after it recorded Stale and before it started the map.
@@ -107,7 +109,8 @@ public sealed partial class PrimaryReplica
         serve.TryChange(
             [ServeState.Confirming],
             waits ? ServeState.Waiting : ServeState.Degraded,
-            waits ? $"waiting for the secondary {record.Secondary}" : "there is no secondary in sync");
+            waits ? $"waiting for the secondary {string.Join(" or ", record.Candidates.DefaultIfEmpty(record.Secondary))}"
+                : "there is no secondary in sync");
         confirmed.TrySetResult();
         return waits;
     }
@@ -149,15 +152,16 @@ public sealed partial class PrimaryReplica
 
     private async Task PollRecordAsync()
     {
-        bool wasInSync = IsRecordedInSync;
+        PeerReplica[] recorded = [.. peers.All.Where(peer => records.IsInSync(peer.Link.PeerNode))];
         if (await records.PollAsync(WantsSingleCopy, tasks.Closing) == RecordOutcome.Superseded)
         {
             Fence($"the record names {records.Primary}");
         }
-        else if (wasInSync && !IsRecordedInSync)
+
+        foreach (PeerReplica peer in recorded.Where(peer => !records.IsInSync(peer.Link.PeerNode)))
         {
-            // The record was edited or rebuilt. Only a new attach records InSync again.
-            Degrade("the record no longer says InSync", BlockStatus.Ok, ServeState.Replicating);
+            // The copy was removed, or the record was edited or rebuilt. Only a new attach records InSync again.
+            PeerFailed(peer, "the record no longer says InSync", BlockStatus.Ok);
         }
     }
 
@@ -179,7 +183,7 @@ public sealed partial class PrimaryReplica
         RequireRecorded(await records.CheckSecondaryAsync(secondaryNode, token), secondaryNode);
 
     private async Task RecordSyncingAsync(string secondaryNode, CancellationToken token) =>
-        RequireRecorded(await records.SetSyncingAsync(secondaryNode, token), secondaryNode);
+        RequireRecorded(await records.SetSyncingAsync(secondaryNode, isPartner: true, token), secondaryNode);
 
     private async Task RecordInSyncAsync(PeerReplica equal, CancellationToken token)
     {
@@ -209,7 +213,7 @@ public sealed partial class PrimaryReplica
                 Fence($"the record names {records.Primary}");
                 throw Superseded(serve.Reason);
             case RecordOutcome.OtherSecondary:
-                string named = records.Current!.Secondary is { Length: > 0 } other ? other : "none";
+                string named = string.Join(" and ", records.Current!.Secondaries.Select(copy => copy.Node).DefaultIfEmpty("none"));
                 throw Refused($"the record names {named} as the secondary, not {secondaryNode}");
         }
     }

@@ -20,7 +20,9 @@ public sealed partial class PrimaryReplica
         try
         {
             lineage.Journal.Add(range);
-            return lineage.Activity.TryTouch(range);
+            bool isHot = lineage.Activity.TryTouch(range);
+            lineage.Absent.Mark(range);
+            return isHot;
         }
         catch (InvariantException bug)
         {

@@ -4,8 +4,8 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// The disk that the guest uses. A write is acknowledged when both disks have it, or when the record says that the secondary is Stale. The
-/// class has one file per concern. Start with Requests, Answers and Degrade.
+/// The disk that the guest uses. A write is acknowledged when this disk has it, and each secondary has it or is recorded as Stale. The
+/// class has one file per concern. Start with Requests, Answers, Leave and Degrade.
 /// </summary>
 public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, IActivityOwner, IPeerOwner
 {
@@ -55,7 +55,7 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         zeroPacer = new WritePacer(new(options.WriteWindowBytes, options.WriteWindowBytes, PacedFlushTime), FlushWindowAsync, tasks, time);
         errors = new ErrorLatch(time, observer);
         defaultConnection = new GuestDevice(this, serve);
-        peers = new PeerList(tasks);
+        peers = new PeerList(tasks, BeginAbsence);
         timeouts = new PeerTimeouts(options.PeerTimeout, time, () => IsRecordedInSync, NotePeerTimeout);
         quorum = new Quorum(local, peers, this, time);
         lineageCalls = new PendingCalls(time);
@@ -67,12 +67,12 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         Takeover = new TakeoverWait(context, disk, records, Reopening, PollRecordAsync);
         lossReport = new LossReport(context, disk);
         losses = new LostWrites(context, disk, lossReport, Reopening);
-        repair = new ReadRepair(context, disk, this, pacer) { FailedLocally = DropIncompleteCopy };
+        repair = new ReadRepair(context, disk, this, pacer) { FailedLocally = peers.DropUnbound };
         disk.Checksums?.MayLoseChecksum = repair.TryRepairPartlyWritten;
         verifies = new Verifies(context, disk, repair);
         resyncs = new Resyncs(context, disk, verifies);
         resyncSettings = options.ResyncSettings;
-        (failedResync, failedMove) = (new FailedResync(time), new FailedResync(time));
+        failedResync = new FailedResync(time);
 
         // Observe the exception, so that an unawaited Confirmed does not raise UnobservedTaskException.
         _ = confirmed.Task.ContinueWith(
@@ -165,10 +165,15 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         AttachSecondaryAsync(term, link, mode, token);
 
     /// <summary>Returns when the record says Stale. No further write is acknowledged before that.</summary>
-    public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default) => DetachAsync(term, isRequested: true, token);
+    public ValueTask DetachSecondaryAsync(Term term, CancellationToken token = default) => DetachSecondaryAsync(term, "", token);
+
+    /// <param name="node">Empty for every secondary.</param>
+    public ValueTask DetachSecondaryAsync(Term term, string node, CancellationToken token) =>
+        DetachAsync(term, node, isRequested: true, token);
 
     /// <summary>For a secondary that the attach has rejected. It has nothing that this primary lacks, or is unrelated.</summary>
-    internal ValueTask GiveUpSecondaryAsync(Term term, CancellationToken token) => DetachAsync(term, isRequested: false, token);
+    internal ValueTask GiveUpSecondaryAsync(Term term, string node, CancellationToken token) =>
+        DetachAsync(term, node, isRequested: false, token);
 
     /// <summary>Set for a while after that node's disk has failed a resync. The owner should not attach it meanwhile.</summary>
     public string? ReasonToDelayResyncOf(string node) => failedResync.ReasonToWait(node);
@@ -210,7 +215,16 @@ public sealed partial class PrimaryReplica : IMultiClientDevice, IQuorumOwner, I
         GetExtentsAsync(defaultConnection, range, extents, maxExtents);
 
     /// <summary>From now on, the I/O methods above fail instead of waiting for a state change.</summary>
-    internal void EndOwnRequests() => defaultConnection.End();
+    internal void EndOwnRequests()
+    {
+        defaultConnection.End();
+
+        // Requests that wait for a leaving peer end only with the peers.
+        if (peers.Leaving is not null && serve.TryChange([ServeState.Replicating], ServeState.Closed, "closed"))
+        {
+            peers.CloseAll();
+        }
+    }
 
     public async ValueTask DisposeAsync()
     {

@@ -43,6 +43,20 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
     /// <summary>Other pieces do not count as progress then. A hole or an allocated block can be repaired even in a full pool.</summary>
     private bool IsRepairStuck => rejectedPiece is { } piece && outOfSync.LocalFailed?.IsAnySet(piece) == true;
 
+    /// <summary>Returns the first peer that can read the range, or null.</summary>
+    public static async Task<PeerReplica?> ReadFromAnyAsync(IEnumerable<PeerReplica> peers, long offsetBytes, Memory<byte> destination)
+    {
+        foreach (PeerReplica peer in peers)
+        {
+            if (await peer.Link.ReadAsync(offsetBytes, destination) == BlockStatus.Ok)
+            {
+                return peer;
+            }
+        }
+
+        return null;
+    }
+
     /// <summary>
     /// The local disk failed a write or flush, and the secondary did not. Linux may have dropped dirty pages and would then read older
     /// content. So the guest reads all recently written extents from the secondary until read repair has ruled that out. Nothing is
@@ -108,7 +122,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
     /// <summary>False if no copy gets the whole block. The write would be unreadable, and leave no checksum to find the rest.</summary>
     public bool TryRepairPartlyWritten(BlockRange damagedBlock)
     {
-        if (primary.CompleteSecondary is null)
+        if (primary.CompletePeers is [])
         {
             return false;
         }
@@ -121,22 +135,21 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
     /// Writes the secondary's content to the local disk. The caller must have entered the gate before it read that content.
     /// </summary>
     /// <returns>False if a disk failed or the secondary is lost. In the latter case the guest may have written newer data.</returns>
-    public async ValueTask<bool> WriteBackAsync(long offsetBytes, ReadOnlyMemory<byte> content)
+    public async ValueTask<bool> WriteBackAsync(PeerReplica source, long offsetBytes, ReadOnlyMemory<byte> content)
     {
         tasks.Assert(disk.IsLocked(new(offsetBytes, content.Length)), "a copy from the secondary cannot overwrite a newer write");
         await pacer.AdmitAsync(new(offsetBytes, content.Length));
 
         // After a failed writeback the secondary returns older content, and only a flush reveals that.
-        PeerReplica? source = primary.CompleteSecondary;
-        Moment? read = source is null ? null : disk.NowWith(source);
-        BlockStatus flushed = source is null ? BlockStatus.Shutdown : await source.FlushAsync();
+        Moment read = disk.NowWith(source);
+        BlockStatus flushed = primary.CompletePeers.Contains(source) ? await source.FlushAsync() : BlockStatus.Shutdown;
         if (flushed != BlockStatus.Ok)
         {
-            primary.ForwardFailed($"a flush before a copy from the secondary failed: {flushed}", flushed, isFlush: true);
+            primary.PeerFailed(source, $"a flush before a copy from the secondary failed: {flushed}", flushed, isFlush: true);
             return false;
         }
 
-        tasks.Assert(read is { IsFlushedOnPeer: true }, "the secondary is flushed after a block is read from it, before that is copied");
+        tasks.Assert(read.IsFlushedOnPeer, "the secondary is flushed after a block is read from it, before that is copied");
         if (!repairWrites.TryEnter())
         {
             return false;
@@ -262,7 +275,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
             return true;
         }
 
-        if (primary.CompleteSecondary is not { } remote || !await TryMakeEqualAsync(remote, piece, buffer.Memory))
+        if (primary.CompletePeers is not [var remote, ..] || !await TryMakeEqualAsync(remote, piece, buffer.Memory))
         {
             return false;
         }
@@ -284,16 +297,22 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
     private async Task<bool> TryMakeEqualAsync(PeerReplica remote, BlockRange piece, Memory<byte> buffer)
     {
         BlockStatus read = await remote.Link.ReadAsync(piece.Offset, buffer);
+        if (read == BlockStatus.IoError
+            && await ReadFromAnyAsync(primary.CompletePeers.Except([remote]), piece.Offset, buffer) is { } other)
+        {
+            (remote, read) = (other, BlockStatus.Ok);
+        }
+
         if (read != BlockStatus.Ok)
         {
             // A secondary that cannot deliver the content is no better than this disk, and must not cause a switchover.
             Volatile.Write(ref repairAdvancedAt, time.GetTimestamp());
         }
 
-        if (read != BlockStatus.IoError || disk.Condition.Loss >= LossLevel.LostCache || remote != primary.CompleteSecondary
+        if (read != BlockStatus.IoError || disk.Condition.Loss >= LossLevel.LostCache || !primary.CompletePeers.Contains(remote)
             || remote.Link.Lost.IsCompleted)
         {
-            bool isWritten = read == BlockStatus.Ok && await WriteBackAsync(piece.Offset, buffer);
+            bool isWritten = read == BlockStatus.Ok && await WriteBackAsync(remote, piece.Offset, buffer);
             if (read == BlockStatus.Ok && !isWritten && !IsRepairStuck)
             {
                 rejectedPiece = piece;
@@ -353,7 +372,7 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         string what = $"copying {block} to {peer.Link.PeerNode}";
 
         // The second connection may outlive the link. It must not carry a write of the degraded primary.
-        bool isDetached = peer.Link.Lost.IsCompleted || peer != primary.Secondary;
+        bool isDetached = peer.Link.Lost.IsCompleted || peer.IsGone;
         BlockStatus sent = isDetached ? BlockStatus.Shutdown : await SendAsync(peer, target, block, buffer, what);
 
         // The activity log covers only guest writes, so the secondary could lose an unflushed repair unnoticed.
@@ -367,7 +386,8 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
 
         // A secondary that is known to differ is not in sync. The caller keeps the range until the map of changed blocks has it, so that
         // the next resync copies it.
-        primary.ForwardFailed($"verify: {what}: {sent}", sent, isFlush: true);
+        primary.PeerFailed(peer, $"verify: {what}: {sent}", sent, isFlush: true);
+        await (peer.State == PeerState.Leaving ? peer.Excused.Task : Task.CompletedTask);
         await UntilNotSuspendedAsync();
         throw Failed(what, sent);
     }
@@ -383,8 +403,8 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         }
 
         // Guest writes to the block wait for this one. It ends when its connection is closed. The degrade closes the link.
-        primary.ForwardFailed(
-            $"verify: {what} has not been answered for {context.Options.PeerTimeout.TotalSeconds:0} s", BlockStatus.IoError);
+        primary.PeerFailed(
+            peer, $"verify: {what} has not been answered for {context.Options.PeerTimeout.TotalSeconds:0} s", BlockStatus.IoError);
         await (ReferenceEquals(target, peer.Link) ? ValueTask.CompletedTask : target.DisposeAsync());
         await sent;
         return BlockStatus.Shutdown;

@@ -58,9 +58,6 @@ internal static class ProtoMapping
         return mapped;
     }
 
-    public static MoveReport? ToProto(MoveProgress? move) =>
-        move is null ? null : new() { Node = move.Node, State = move.State, Progress = ToProto(move.Copy) };
-
     public static CheckpointReply ToProto(CheckpointReport report) => new()
     {
         Sequence = report.Epoch,

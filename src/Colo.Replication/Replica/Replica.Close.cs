@@ -54,7 +54,7 @@ public sealed partial class Replica
                 // The control plane cannot see the snapshots of a released copy in its report. It lists and removes them first.
                 // The snapshots of a copy that is set aside are lost to the volume too.
                 RefuseIf(
-                    record is not null && record.Secondary != environment.NodeName && HoldsSnapshots,
+                    record is not null && !record.ReplicatesTo(environment.NodeName) && HoldsSnapshots,
                     "not deleted until the current copies have its snapshots");
 
                 // The volume still exists. If the record names this node, the old copy may be needed until the rebuild is complete.
@@ -64,7 +64,7 @@ public sealed partial class Replica
                 bool hasSavedBlocks = record is not null && await HasOwnSavedBlocksAsync(request);
                 string? reason = record is null ? null
                     : hasSavedBlocks ? "it may be the only copy with blocks that a verify has saved"
-                    : record.Secondary == environment.NodeName ? Fault ?? "a new copy takes its place"
+                    : record.ReplicatesTo(environment.NodeName) ? Fault ?? "a new copy takes its place"
                     : hasOwnWrites ? "it may be the only copy with some acknowledged writes"
                     : Fault ?? (lineage is null && files.HasDisk ? "it is closed, so its content was not compared" : null);
                 if (reason is not null)
@@ -120,6 +120,7 @@ public sealed partial class Replica
         bool mayMissWrites = CopyCondition.Of(lineage?.Record, lostWrites || closed is { HasAllContent: false }).MayBeIncomplete;
         long? sequence = secondary?.Replica.CheckpointSequence;
         CheckpointAge? age = secondary?.CheckpointAge;
+        closedJournal = secondary is null || lostWrites ? null : lineage?.Close();
         (primary, secondary) = (null, null);
         await CloseLineageAsync();
         if (clean is { } isClean && metadata.Known is { } known)

@@ -8,6 +8,9 @@ public sealed partial class Replica
     /// <summary>This former primary takes over again, and has not been opened under its new term yet.</summary>
     private bool takesOver;
 
+    /// <summary>After a failover, the new primary needs the journal that this copy had as a secondary of the former one.</summary>
+    private ClosedJournal? closedJournal;
+
     private async Task OpenAsync(string how, int reopens = 0)
     {
         Invariant.Assert(!IsOpen, "a replica has one role at a time");
@@ -88,6 +91,7 @@ public sealed partial class Replica
         if (before.Spec.Role == Role.Secondary)
         {
             await opened.CheckLifeAsync();
+            opened.Continue(closedJournal);
             secondary = await SecondaryRole.OpenAsync(parts, OnStale);
             ReopenOnCrash(secondary.Replica.Tasks);
         }

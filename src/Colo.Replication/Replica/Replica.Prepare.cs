@@ -68,6 +68,7 @@ public sealed partial class Replica
             long sizeBytes = Math.Max(WantedBytes(record), metadata.Known is null ? spec.SizeBytes : 0);
             created = await PrepareLockedAsync(spec with { SizeBytes = sizeBytes }, mustExist ? CreatePolicy.MustExist : policy, record);
             await records.StoreRevisionAsync(record);
+            await metadata.UpdateAsync(s => spec.Settings.Replicas > 2 ? s with { Version = StoredReplica.CurrentVersion } : s);
         }
     }
 
@@ -132,7 +133,7 @@ public sealed partial class Replica
             files.Create();
             await metadata.BeginAsync(new()
             {
-                Version = StoredReplica.CurrentVersion,
+                Version = StoredReplica.TwoCopiesVersion,
                 Spec = spec,
                 HighestTerm = spec.Term,
                 Generation = environment.NewLife(),
@@ -245,8 +246,7 @@ public sealed partial class Replica
     /// <exception cref="VolumeFaultException">The record does not allow this node to be a secondary in that term.</exception>
     private async Task<bool> MayReplaceAsync(ReplicaSpec spec, CancellationToken token) =>
         await RecordCheck.RequireAsync(environment.RecordsOf(spec), spec, environment.NodeName, token) is { } record
-        && record.ReplicatesTo(environment.NodeName)
-        && (record.SecondaryState != SecondaryState.InSync || record.Secondary != environment.NodeName);
+        && record.ReplicatesTo(environment.NodeName) && !record.IsInSync(environment.NodeName);
 
     /// <summary>Opens a replica that was released, or whose pool was mounted late, so that it reports what it holds.</summary>
     /// <param name="begunTerm">A term that has begun according to the control plane, or 1 if it knows none.</param>

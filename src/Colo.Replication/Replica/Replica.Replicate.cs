@@ -51,12 +51,14 @@ public sealed partial class Replica
         return RequirePrimary().StartVerifyAsync(id, bytesPerSecond, first);
     }
 
-    public Task DetachAsync(long term, CancellationToken token) => SerialAsync(
+    public Task DetachAsync(long term, string node, CancellationToken token) => SerialAsync(
         async () =>
         {
             RequireTerm(term);
-            await RequirePrimary().DetachAsync(token);
-            await metadata.UpdateAsync(known => known with { Started = false });
+            PrimaryRole role = RequirePrimary();
+            await role.DetachAsync(node, token);
+            bool hasPeerLeft = node.Length > 0 && role.Replica.ServeState != ServeState.Degraded;
+            await metadata.UpdateAsync(known => known with { Started = known.Started && hasPeerLeft });
         },
         token);
 
@@ -103,14 +105,16 @@ public sealed partial class Replica
         PrimaryRole source = RequirePrimary();
         PeerSpec target = peer ?? metadata.Current.Spec.Peer
             ?? throw new VolumeFaultException(VolumeFaultKind.InvalidArgument, "peer: neither this call nor Prepare names one");
-        if (metadata.Current.Spec is { Peer: { } stored } spec && stored.Node != target.Node)
-        {
-            RecordCheck.RequireSecondary(await RecordCheck.ReadAsync(RecordsOf(spec), token), target);
-        }
-
-        await metadata.UpdateAsync(s => s with { Spec = s.Spec with { Peer = target }, Started = true, Stopped = false });
+        ReplicaSpec spec = metadata.Current.Spec;
+        bool isFurther = source.Replica.Peers.FirstOrDefault() is { } partner && partner.Node != target.Node;
+        VolumeRecord? record = isFurther || (spec.Peer ?? target).Node != target.Node
+            ? await RecordCheck.ReadAsync(RecordsOf(spec), token) : null;
+        RecordCheck.RequireSecondary(record, target);
+        await metadata.UpdateAsync(s => isFurther
+            ? s with { Peers = [.. s.KnownPeers.Prepend(target).DistinctBy(p => p.Node).Where(p => record?.ReplicatesTo(p.Node) == true)] }
+            : s with { Spec = s.Spec with { Peer = target }, Started = true, Stopped = false });
         await source.AttachAsync(target, resync, token);
-        if (resync == ResyncMode.None)
+        if (resync == ResyncMode.None && !isFurther)
         {
             await FirstCheckpointAsync(source, token);
         }
@@ -128,7 +132,7 @@ public sealed partial class Replica
         }
         catch (VolumeFaultException)
         {
-            await source.DetachAsync(token);
+            await source.DetachAsync("", token);
             await metadata.UpdateAsync(s => s with { Started = false });
             throw;
         }

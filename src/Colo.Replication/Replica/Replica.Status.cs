@@ -139,8 +139,9 @@ public sealed partial class Replica
         status.AnnouncedContent = record.UnchangedSince.IsNone ? "" : record.Current.ToString();
         status.FormerContents.AddRange(generations.Skip(1).Select(id => id.ToString()));
         status.ContentSyncPoint = status.Connected || status.Content.Length == 0 ? 0 : record.CompleteAt;
-        status.FormerPeers.AddRange(record.Copies.Where(copy => !status.Connected || copy.Node != record.PeerNode)
-            .Select(copy => new FormerPeer { Node = copy.Node, SyncPoint = record.SyncPointWith(copy.Node) })
+        status.FormerPeers.AddRange(record.Copies.Where(copy => !status.Connected || !record.PeerNodes.Contains(copy.Node))
+            .Select(copy =>
+                new FormerPeer { Node = copy.Node, SyncPoint = record.SyncPointWith(copy.Node), Content = copy.Content.ToString() })
             .Where(peer => peer.SyncPoint > 0));
     }
 }

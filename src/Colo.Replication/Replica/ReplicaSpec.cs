@@ -57,15 +57,7 @@ public sealed record ReplicaSpec(
         status.BufferLimitBytes = Buffer.LimitBytes;
         status.SettingsHash = Settings.Hash;
         status.RecoveryPoint = RecoveryPoint;
-        status.Peer = Peer is null
-            ? null
-            : new()
-            {
-                Node = Peer.Node,
-                ReplicationAddress = Peer.ReplicationAddress,
-                ExportName = Peer.ExportName,
-                QmpAddress = Peer.QmpAddress,
-            };
+        status.Peer = Peer?.ToProto();
     }
 }
 
@@ -75,4 +67,8 @@ public sealed record ReplicaBuffer(BufferMedium Medium, long LimitBytes, BufferF
 /// <param name="ReplicationAddress">host:port or unix:/path.</param>
 /// <param name="ExportName">Empty: uid@term.</param>
 /// <param name="QmpAddress">Empty: the peer is an agent.</param>
-public sealed record PeerSpec(string Node, string ReplicationAddress, string ExportName, string QmpAddress);
+public sealed record PeerSpec(string Node, string ReplicationAddress, string ExportName, string QmpAddress)
+{
+    internal Peer ToProto() =>
+        new() { Node = Node, ReplicationAddress = ReplicationAddress, ExportName = ExportName, QmpAddress = QmpAddress };
+}

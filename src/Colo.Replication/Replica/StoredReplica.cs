@@ -7,7 +7,13 @@ namespace Colo.Replication;
 public sealed record StoredReplica
 {
     /// <summary>Raise this if the previous release could misread the file. An agent rejects a version above its own.</summary>
-    public const int CurrentVersion = 2;
+    public const int CurrentVersion = 3;
+
+    /// <summary>
+    /// A replica gets version 3 only when its volume wants three copies. An older agent would serve while the record calls a copy InSync
+    /// that it knows nothing of.
+    /// </summary>
+    public const int TwoCopiesVersion = 2;
 
     public required int Version { get; init; }
 
@@ -54,6 +60,12 @@ public sealed record StoredReplica
     /// <summary>The file of the checksums describes the disk.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public bool HasChecksums { get; init; }
+
+    /// <summary>The addresses of all secondaries at the last attach of a further one. A restarted primary may rejoin any of them.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<PeerSpec>? Peers { get; init => field = value is null ? null : new ValueList<PeerSpec>(value); }
+
+    internal IEnumerable<PeerSpec> KnownPeers => (Peers ?? []).Prepend(Spec.Peer).OfType<PeerSpec>().DistinctBy(peer => peer.Node);
 
     public bool Started { get; init; }
 

@@ -2,7 +2,7 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>Copies the primary's content to a peer that cannot be promoted meanwhile, and saves its progress in the dirty map.</summary>
+/// <summary>Copies the primary's content to a peer that cannot be promoted meanwhile, and saves its progress.</summary>
 internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner primary, bool freesSpaceFirst) : Resync(owner, peer)
 {
     /// <summary>A chunk with many holes is copied in parts of so many writes, so that it cannot exceed the flush window.</summary>
@@ -97,12 +97,19 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
     protected override async ValueTask SettleAsync()
     {
         // The chunks were read from the page cache. Without the local flush, a power loss would revert them on this disk only.
-        // A move has no map, so it saves no progress.
-        if (IsBatchFull && await FlushBatchAsync() is ({ Count: > 0 } batch, var end) && Peer.IsBound
+        if (IsBatchFull && await FlushBatchAsync() is ({ Count: > 0 } batch, var end)
             && await Disk.Flushes.FlushAsync() == BlockStatus.Ok && await primary.TryStoreSyncPointAsync(Peer))
         {
             Tasks.Assert(end.IsSettled, "a dirty bit is cleared only after a flush of both disks and a sync point");
-            Disk.Lineage.Copied(Peer.Number, batch);
+            if (Peer.ResyncedFrom is null)
+            {
+                Disk.Lineage.Copied(Peer.Number, batch);
+            }
+            else
+            {
+                // If a further peer fails, its absence gets a bitmap of its own.
+                batch.ForEach(range => ToCopy.Clear(range));
+            }
         }
     }
 
@@ -160,7 +167,7 @@ internal sealed class ForwardCopy(Resyncs owner, PeerReplica peer, IPeerOwner pr
         {
             using PooledBuffer buffer = await BufferPool.Shared.RentAsync((int)piece.Length, CancellationToken.None);
             BlockStatus read = await Disk.Device.ReadAsync(piece.Offset, buffer.Memory);
-            if (read != BlockStatus.Ok && !Peer.IsBound && primary.Secondary is { } inSync)
+            if (read != BlockStatus.Ok && !Peer.IsBound && primary.CompletePeers is [var inSync, ..])
             {
                 read = await inSync.Calls.WaitAsync(inSync.Link.ReadAsync(piece.Offset, buffer.Memory));
             }

@@ -76,7 +76,7 @@ internal sealed class Recopy(Resyncs owner, PeerReplica peer, ReadRepair repair,
                 bool isRead = await Disk.Watched.WaitAsync(Disk.Device.ReadAsync(piece.Offset, ours)) == BlockStatus.Ok;
                 bool isEqual = isRead && ours.Span.SequenceEqual(theirs.Span);
                 await (savesLosers && !isEqual ? SaveLosersAsync(piece, theirs, ours, isRead) : default);
-                if (!isEqual && !await repair.WriteBackAsync(piece.Offset, theirs))
+                if (!isEqual && !await repair.WriteBackAsync(Peer, piece.Offset, theirs))
                 {
                     repair.RepairFailedWrite(piece);
                     return serve.State == ServeState.Replicating;

@@ -9,7 +9,7 @@ internal enum RecordOutcome
     /// <summary>The record names another primary or a newer term. This primary must stop serving.</summary>
     Superseded,
 
-    /// <summary>The record names another secondary, or none. Only the control plane names one.</summary>
+    /// <summary>The record does not name that secondary. Only the control plane names one.</summary>
     OtherSecondary,
 }
 
@@ -43,6 +43,10 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
 
     /// <summary>The secondary can be promoted. The record of another primary, which a poll may have read, does not count.</summary>
     public bool HasCandidate => Current is { SecondaryState: SecondaryState.InSync, Secondary.Length: > 0 } record && IsOurs(record);
+
+    public bool IsInSync(string node) => Current?.IsInSync(node) == true;
+
+    public bool HasCandidateBeside(string node) => Current?.Candidates.Any(other => other != node) == true;
 
     /// <summary>An update of this process has raised the revision.</summary>
     public bool HasUpdated { get; private set; }
@@ -117,8 +121,11 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
 
         if (IsOurs(record))
         {
-            await RevertFalseInSyncAsync(record, token);
-            if (current is { SecondaryState: SecondaryState.InSync } && record.SecondaryState != SecondaryState.InSync)
+            if (!uncertain && current is { } known && record.Candidates.Except(known.Candidates).Any())
+            {
+                await RevertFalseInSyncAsync(known, record, token);
+            }
+            else if (current?.Candidates.Except(record.Candidates).Any() == true)
             {
                 // An edit keeps the revision. This primary must raise it before it degrades, so that the edit cannot be undone.
                 uncertain = true;
@@ -141,23 +148,29 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
     /// <paramref name="isAllowed"/> returns true.
     /// </summary>
     public Task<RecordOutcome> SetStaleAsync(Func<bool> isAllowed, CancellationToken token) =>
-        ChangeAsync(null, record => record.SecondaryState == SecondaryState.InSync || uncertain, MakeStale, token, isAllowed);
+        ChangeAsync(null, record => record.Candidates.Count > 0 || uncertain, MakeStale, token, isAllowed);
+
+    /// <summary>Makes every other copy in sync Stale.</summary>
+    public Task<RecordOutcome> KeepOnlyAsync(string secondary, CancellationToken token) =>
+        SetAsync(secondary, record => record.WithoutCandidates(except: secondary), token);
+
+    /// <summary>Does nothing unless another copy stays in sync.</summary>
+    public Task<RecordOutcome> SetOneStaleAsync(string secondary, CancellationToken token) => SetAsync(
+        null,
+        record => record.IsInSync(secondary) && record.Candidates.Count > 1 ? record.WithState(secondary, SecondaryState.Stale) : record,
+        token);
 
     public Task<RecordOutcome> CheckSecondaryAsync(string secondary, CancellationToken token) =>
         ChangeAsync(secondary, _ => false, record => record, token);
 
     /// <summary>Must complete before a resync copies its first byte.</summary>
-    public Task<RecordOutcome> SetSyncingAsync(string secondary, CancellationToken token) => ChangeAsync(
+    public Task<RecordOutcome> SetSyncingAsync(string secondary, bool isPartner, CancellationToken token) => SetAsync(
         secondary,
-        record => uncertain || record.SecondaryState != SecondaryState.Syncing,
-        record => record with { SecondaryState = SecondaryState.Syncing },
+        record => (isPartner ? record.WithoutCandidates().Preferring(secondary) : record).WithState(secondary, SecondaryState.Syncing),
         token);
 
-    public Task<RecordOutcome> SetInSyncAsync(string secondary, string content, CancellationToken token) => ChangeAsync(
-        secondary,
-        record => uncertain || record.SecondaryState != SecondaryState.InSync || record.Content != content,
-        record => record with { SecondaryState = SecondaryState.InSync, Content = content },
-        token);
+    public Task<RecordOutcome> SetInSyncAsync(string secondary, string content, CancellationToken token) =>
+        SetAsync(secondary, record => record.WithState(secondary, SecondaryState.InSync) with { Content = content }, token);
 
     /// <summary>Names a newer generation of both copies. Does nothing unless the record says InSync.</summary>
     public Task<RecordOutcome> SetContentAsync(string secondary, string content, CancellationToken token) => ChangeAsync(
@@ -174,13 +187,11 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
     };
 
     /// <summary>An edited record must not make an outdated copy promotable. If the update fails, the next poll retries it.</summary>
-    private async Task RevertFalseInSyncAsync(VolumeRecord stored, CancellationToken token)
+    private async Task RevertFalseInSyncAsync(VolumeRecord known, VolumeRecord stored, CancellationToken token)
     {
-        if (!uncertain
-            && stored.SecondaryState == SecondaryState.InSync
-            && current is { SecondaryState: not SecondaryState.InSync and var actual }
-            && await UpdateAsync(stored, stored with { SecondaryState = actual }, token)
-                is { Done: true, Current: { } corrected })
+        VolumeRecord actual = stored.Candidates.Except(known.Candidates).Aggregate(
+            stored, (record, node) => record.WithState(node, known.ReplicatesTo(node) ? known.StateOf(node) : SecondaryState.Stale));
+        if (await UpdateAsync(stored, actual, token) is { Done: true, Current: { } corrected })
         {
             Remember(corrected);
         }
@@ -196,7 +207,10 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
             || (own.UnchangedSince.IsNone && own.History.Any(id => id.ToString() == record.Content)));
 
     private static VolumeRecord MakeStale(VolumeRecord record) =>
-        record.Secondary.Length == 0 ? record : record with { SecondaryState = SecondaryState.Stale };
+        record.Secondary.Length == 0 ? record : record.WithoutCandidates() with { SecondaryState = SecondaryState.Stale };
+
+    private Task<RecordOutcome> SetAsync(string? secondary, Func<VolumeRecord, VolumeRecord> change, CancellationToken token) =>
+        ChangeAsync(secondary, record => uncertain || change(record) != record, change, token);
 
     /// <param name="secondary">The node that the record must name as secondary. Null accepts any.</param>
     private async Task<RecordOutcome> ChangeAsync(
@@ -217,7 +231,7 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
                 return RecordOutcome.Superseded;
             }
 
-            if (secondary is not null && known.Secondary != secondary)
+            if (secondary is not null && !Names(known, secondary))
             {
                 // The control plane may have named it since.
                 if (await ReadAsync(token) is not { } latest)
@@ -227,7 +241,7 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
                 }
 
                 Remember(latest);
-                if (IsOurs(latest) && latest.Secondary != secondary)
+                if (IsOurs(latest) && !Names(latest, secondary))
                 {
                     return RecordOutcome.OtherSecondary;
                 }
@@ -271,6 +285,9 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
         }
     }
 
+    /// <summary>A secondary that is not an agent may have no name.</summary>
+    private static bool Names(VolumeRecord record, string secondary) => record.Secondary == secondary || record.ReplicatesTo(secondary);
+
     private bool IsOurs(VolumeRecord record) =>
         record.Term == options.Term.Value && record.Primary == options.Node && !IsOfClone(record);
 
@@ -288,6 +305,7 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
             lineage.NoteRecorded(record.Content);
         }
 
+        lineage.Absent.KeepOnly(record.ReplicatesTo);
         context.Observer.RecordChanged(record);
     }
 
@@ -308,9 +326,7 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
     {
         context.Tasks.Assert(
             expected.Term == options.Term.Value && expected.Primary == options.Node, "a primary updates only the record of its own term");
-        context.Tasks.Assert(
-            (next.Term, next.Primary, next.Secondary) == (expected.Term, expected.Primary, expected.Secondary),
-            "only the control plane changes the term or names a copy");
+        context.Tasks.Assert(expected.PrimaryMayChangeTo(next), "only the control plane changes the term or names a copy");
         try
         {
             RecordChange answer = await context.Tasks.GuardAsync(arbiter.TryUpdateAsync(expected, next, token));

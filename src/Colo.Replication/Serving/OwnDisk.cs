@@ -7,17 +7,15 @@ namespace Colo.Replication;
 internal sealed record PrimaryContext(
     PrimaryReplicaOptions Options, TimeProvider Time, OwnedTasks Tasks, PrimaryState Serve, IReplicationObserver Observer);
 
-/// <summary>The requests to the secondary whose failure degrades the primary.</summary>
+/// <summary>The primary's peers, as its resyncs and repairs use them.</summary>
 internal interface IPeerOwner
 {
-    PeerReplica? Secondary { get; }
-
-    /// <summary>Null unless the secondary has every acknowledged write.</summary>
-    PeerReplica? CompleteSecondary { get; }
+    /// <summary>The peers that have every acknowledged write. The partner comes first.</summary>
+    IReadOnlyList<PeerReplica> CompletePeers { get; }
 
     Task<bool> TryStoreSyncPointAsync(PeerReplica secondary);
 
-    void ForwardFailed(string reason, BlockStatus status, bool isFlush = false);
+    void PeerFailed(PeerReplica peer, string reason, BlockStatus status, bool isFlush = false);
 }
 
 /// <summary>The primary's disk, as its resyncs, verifies and repairs share it with the guest.</summary>

@@ -13,7 +13,7 @@ public enum ServeState
     /// </summary>
     Waiting,
 
-    /// <summary>Writes go to both replicas. The secondary is in sync or under resync.</summary>
+    /// <summary>Writes go to the local disk and the peers. The partner is in sync or under resync.</summary>
     Replicating,
 
     /// <summary>
@@ -41,6 +41,7 @@ internal sealed class PrimaryState(long lengthBytes, OwnedTasks tasks, IReplicat
     private TaskCompletionSource demanded = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private int state = (int)ServeState.Confirming;
     private volatile bool holdsReads;
+    private volatile bool mayBeReplaced;
 
     /// <summary>Every write and flush is inside this gate until it is answered. An attach and a checkpoint hold it.</summary>
     public RequestGate Requests { get; } = new();
@@ -54,7 +55,8 @@ internal sealed class PrimaryState(long lengthBytes, OwnedTasks tasks, IReplicat
     public bool IsOver => State is ServeState.Fenced or ServeState.Closed;
 
     /// <summary>True if reads must wait, because the local disk may differ from what the guest would read after a failover.</summary>
-    public bool HoldsReads => State is ServeState.Confirming or ServeState.Waiting || (State == ServeState.Suspended && holdsReads);
+    public bool HoldsReads =>
+        State is ServeState.Confirming or ServeState.Waiting || (State == ServeState.Suspended && holdsReads) || mayBeReplaced;
 
     /// <summary>Completes at the next change. Read it before <see cref="State"/> to miss none.</summary>
     public Task Changed => Volatile.Read(ref changed).Task;
@@ -84,7 +86,8 @@ internal sealed class PrimaryState(long lengthBytes, OwnedTasks tasks, IReplicat
             Invariant.Assert(IsTransition(State, to), "a primary follows the transitions of its state");
 
             // The copies may still differ in what was in flight at the crash.
-            holdsReads = State is ServeState.Confirming or ServeState.Waiting;
+            holdsReads = State is ServeState.Confirming or ServeState.Waiting || mayBeReplaced;
+            mayBeReplaced = false;
             if (to == ServeState.Replicating)
             {
                 Volatile.Write(ref demanded, new(TaskCreationOptions.RunContinuationsAsynchronously));
@@ -123,6 +126,15 @@ internal sealed class PrimaryState(long lengthBytes, OwnedTasks tasks, IReplicat
 
     /// <summary>Makes a Suspended primary hold reads too, until <see cref="ReleaseReads"/> or the next state.</summary>
     public void HoldReads() => holdsReads = true;
+
+    /// <summary>A leaving peer may have been promoted. Holds reads until the next change of the state.</summary>
+    public void HoldReadsWhile(Func<bool> isLeaving)
+    {
+        lock (gate)
+        {
+            mayBeReplaced |= State == ServeState.Replicating && isLeaving();
+        }
+    }
 
     public void ReleaseReads()
     {

@@ -7,8 +7,8 @@ namespace Colo.Replication;
 /// children, which can be added and removed while requests run (x-blockdev-change). The owner decides what the answers mean.
 /// </summary>
 /// <remarks>
-/// A change reaches the local disk only after the secondary has confirmed its range. So the secondary's journal names everything that this
-/// disk may hold after a power loss. See RECOVERY.md, "The journal".
+/// A change reaches the local disk only after every peer has confirmed its range, or cannot be promoted. So their journals name
+/// everything that this disk may hold after a power loss. See RECOVERY.md, "The journal".
 /// </remarks>
 internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner owner, TimeProvider time)
 {
@@ -21,7 +21,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
     /// <summary>Local calls that bypass the quorum, and that a guest may wait for: reads, repairs and the periodic flush.</summary>
     public PendingCalls LocalCalls { get; } = new(time);
 
-    public IReplicationLink? Remote => peers.Secondary?.Link;
+    public IReplicationLink? Remote => peers.Partner?.Link;
 
     /// <summary>The number of guest requests so far.</summary>
     public long Requests => Volatile.Read(ref requests);
@@ -29,7 +29,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
     public IQuorumOwner Owner { get; } = owner;
 
     /// <summary>True if the thread that starts a change does not call the local disk.</summary>
-    public bool IsSecondaryFirst => peers.Secondary is { HasLineage: true };
+    public bool IsSecondaryFirst => peers.Partner is { HasLineage: true };
 
     public ValueTask<BlockStatus> Write(
         GuestConnection guest, RangeLock.Held held, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags) =>
@@ -62,20 +62,18 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
         }
     }
 
-    public TimeSpan OldestForward()
+    public TimeSpan OldestForwardTo(PeerReplica peer)
     {
         long now = time.GetTimestamp();
         long oldest = now;
         foreach (QuorumRequest request in Volatile.Read(ref all))
         {
-            long forwardedAt = request.ForwardedAt;
+            long forwardedAt = request.ForwardedAt(peer);
             oldest = forwardedAt == 0 ? oldest : Math.Min(oldest, forwardedAt);
         }
 
         return time.GetElapsedTime(oldest, now);
     }
-
-    public void NoteRemoteAnswer() => peers.Secondary?.NoteAnswer();
 
     /// <summary>The thread that receives the secondary's answers has spent this long in the local disk.</summary>
     public void NoteLinkBlocked(TimeSpan duration) => Interlocked.Add(ref linkBlockedTicks, duration.Ticks);
@@ -112,17 +110,7 @@ internal sealed class Quorum(IBlockDevice local, PeerList peers, IQuorumOwner ow
         LocalStart start = request.Kind == RequestKind.Flush || secondary is { HasLineage: false } ? LocalStart.AtOnce
             : secondary is null || Owner.IsQuick(request) ? LocalStart.AfterForward
             : LocalStart.AfterIntent;
-        request.Forward(secondary?.Link, start);
-        if (request.Kind != RequestKind.Flush)
-        {
-            secondary?.CountChange();
-        }
-
-        if (children is [_, var next])
-        {
-            _ = request.ForwardToNextAsync(next);
-        }
-
+        request.Forward(children, start);
         return request.Run();
     }
 
@@ -173,8 +161,8 @@ internal interface IQuorumOwner
     /// <summary>The owner must call <see cref="QuorumRequest.Finish"/>, now or later.</summary>
     void HandleFailedOrLate(QuorumRequest request);
 
-    /// <summary>Called before the request is settled. The owner must drop that peer, or stop acknowledging.</summary>
-    void HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status);
+    /// <summary>Called at once if one of several peers fails. The owner must end that peer. The request waits for this.</summary>
+    void HandleFailureOf(PeerReplica peer, QuorumRequest request, BlockStatus status);
 
     /// <summary>Executes a change that the secondary has not confirmed. The primary has stored the loss of that secondary.</summary>
     ValueTask<BlockStatus> RepeatAsync(QuorumRequest request);

@@ -1,37 +1,36 @@
 using System.Runtime.CompilerServices;
 using System.Threading.Tasks.Sources;
 using Colo.Blocks;
+using Colo.Contracts;
 
 namespace Colo.Replication;
 
 /// <summary>
-/// A request that waits for both disks. It completes on the thread that delivers the later answer, without allocation. It returns to the
+/// A request that waits for all disks. It completes on the thread that delivers the last answer, without allocation. It returns to the
 /// quorum's pool when its result is read.
 /// </summary>
-internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
+internal sealed partial class QuorumRequest : IValueTaskSource<BlockStatus>
 {
     private readonly Quorum quorum;
     private readonly IBlockDevice local;
     private readonly TimeProvider time;
     private readonly Action onLocal;
-    private readonly Action onRemote;
-    private readonly Action onIntent;
+    private readonly Leg?[] legs = new Leg?[VolumeRecord.MaxSecondaries];
     private ManualResetValueTaskSourceCore<BlockStatus> result;
     private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter localAnswer;
-    private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter remoteAnswer;
-    private ConfiguredValueTaskAwaitable<BlockStatus>.ConfiguredValueTaskAwaiter intentAnswer;
     private LocalStart localStart;
 
     /// <summary>Unless this is Ok, the local disk has not seen the request.</summary>
     private BlockStatus confirmation;
     private int pending;
-    private long forwardedAt;
+    private int unconfirmed;
+    private bool hasSeveralPeers;
     private long localStartedAt;
 
     public QuorumRequest(Quorum quorum, IBlockDevice local, TimeProvider time)
     {
         (this.quorum, this.local, this.time) = (quorum, local, time);
-        (onLocal, onRemote, onIntent) = (LocalAnswered, RemoteAnswered, IntentAnswered);
+        onLocal = LocalAnswered;
     }
 
     /// <summary>Its place among the quorum's requests, or 0 while it is in the pool.</summary>
@@ -52,12 +51,10 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
 
     public BlockStatus Local { get; set; }
 
+    /// <summary>Ok if each peer has executed it or was excused.</summary>
     public BlockStatus Remote { get; set; }
 
     public long BegunAt { get; private set; }
-
-    /// <summary>Timestamp of the forward, or 0 once it is answered.</summary>
-    public long ForwardedAt => Volatile.Read(ref forwardedAt);
 
     /// <summary>Timestamp of the call to the local disk, or 0 while none is pending.</summary>
     public long LocalStartedAt => Volatile.Read(ref localStartedAt);
@@ -67,48 +64,40 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     {
         (Guest, Kind, Range, Source, Flags, Held) = (guest, kind, range, source, flags, held);
 
-        // One count per disk and one for the caller, so that the request cannot complete before both calls were made.
-        pending = 3;
         BegunAt = time.GetTimestamp();
-        Volatile.Write(ref forwardedAt, BegunAt);
         return this;
     }
 
-    /// <summary>Notes the secondary's answer when it comes, also while the call to the local disk has not returned.</summary>
-    /// <param name="link">Null if the secondary has just been lost.</param>
-    public void Forward(IReplicationLink? link, LocalStart start)
+    /// <summary>Notes each answer when it comes, also while the call to the local disk has not returned.</summary>
+    /// <param name="peers">Empty if the secondary has just been lost.</param>
+    public void Forward(PeerReplica[] peers, LocalStart start)
     {
-        (localStart, confirmation) = (start, BlockStatus.Ok);
+        int count = Math.Max(peers.Length, 1);
+        (localStart, confirmation, Remote, hasSeveralPeers) = (start, BlockStatus.Ok, BlockStatus.Ok, count > 1);
+
+        // One count per disk and one for the caller, so that the request cannot complete before all calls were made.
+        (pending, unconfirmed) = (count + 2, count);
 
         // One send takes the intent and its change.
         using IoBatch.Scope batch = IoBatch.Begin();
-        if (start == LocalStart.AfterIntent)
+        for (int i = 0; i < count; i++)
         {
-            intentAnswer = link!.SendIntentAsync(Range).ConfigureAwait(false).GetAwaiter();
-        }
-
-        remoteAnswer = (link is null ? new(BlockStatus.Shutdown) : SendTo(link)).ConfigureAwait(false).GetAwaiter();
-        Take(ref remoteAnswer, onRemote);
-        if (start == LocalStart.AfterIntent)
-        {
-            Take(ref intentAnswer, onIntent);
+            (legs[i] ??= new(this)).Send(i < peers.Length ? peers[i] : null);
         }
     }
 
-    /// <summary>Makes the request wait for a further peer. Call it before <see cref="Run"/>.</summary>
-    public async Task ForwardToNextAsync(PeerReplica next)
+    /// <summary>Timestamp of the forward to that peer, or 0 once it is answered.</summary>
+    public long ForwardedAt(PeerReplica peer)
     {
-        Interlocked.Increment(ref pending);
-        ValueTask<BlockStatus> sent = Kind == RequestKind.Zero ? ZeroFallback.WriteZeroesAsync(next.Link, Range, Flags) : SendTo(next.Link);
-        Task<BlockStatus> answer = next.Calls.WaitAsync(sent).AsTask();
-        await ((Task)answer).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        next.NoteAnswer();
-        if ((answer.IsCompletedSuccessfully ? await answer : BlockStatus.IoError) is not BlockStatus.Ok and var status)
+        foreach (Leg? leg in legs)
         {
-            RunOrStop(() => quorum.Owner.HandleFailureOf(next, this, status));
+            if (leg?.Peer == peer && leg.ForwardedAt is not 0 and var forwardedAt)
+            {
+                return forwardedAt;
+            }
         }
 
-        RunOrStop(Answered);
+        return 0;
     }
 
     /// <summary>Waits for all answers. The request belongs to the owner from here on.</summary>
@@ -117,7 +106,7 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         short version = result.Version;
         if (localStart == LocalStart.AtOnce)
         {
-            StartLocal(BlockStatus.Ok);
+            StartLocal();
         }
 
         if (IsLastAnswer())
@@ -203,16 +192,15 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
     };
 
     /// <summary>A change that the secondary has not confirmed is left to <see cref="Finish"/>.</summary>
-    private void StartLocal(BlockStatus confirmed)
+    private void StartLocal()
     {
-        confirmation = confirmed;
         ValueTask<BlockStatus> call = new(BlockStatus.Ok);
         try
         {
-            if (confirmed == BlockStatus.Ok)
+            if (confirmation == BlockStatus.Ok)
             {
                 Invariant.Assert(
-                    localStart != LocalStart.AfterForward || (forwardedAt == 0 && Remote == BlockStatus.Ok),
+                    localStart != LocalStart.AfterForward || (unconfirmed == 0 && Remote == BlockStatus.Ok),
                     "the secondary's journal has a change before the primary's disk gets it");
                 long started = time.GetTimestamp();
                 Volatile.Write(ref localStartedAt, started);
@@ -245,7 +233,18 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         RunOrStop(() => result.SetResult(status));
     }
 
-    private void IntentAnswered() => StartLocal(StatusOf(ref intentAnswer));
+    private void Confirmed(BlockStatus status)
+    {
+        if (status != BlockStatus.Ok)
+        {
+            confirmation = status;
+        }
+
+        if (Interlocked.Decrement(ref unconfirmed) == 0)
+        {
+            StartLocal();
+        }
+    }
 
     private void LocalAnswered()
     {
@@ -254,14 +253,16 @@ internal sealed class QuorumRequest : IValueTaskSource<BlockStatus>
         Answered();
     }
 
-    private void RemoteAnswered()
+    private void RemoteAnswered(BlockStatus status)
     {
-        Remote = StatusOf(ref remoteAnswer);
-        quorum.NoteRemoteAnswer();
-        Volatile.Write(ref forwardedAt, 0);
+        if (status != BlockStatus.Ok)
+        {
+            Remote = status;
+        }
+
         if (localStart == LocalStart.AfterForward)
         {
-            StartLocal(Remote);
+            Confirmed(status);
         }
 
         Answered();

@@ -4,12 +4,13 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// Gives both copies the chosen version of each saved block, and then deletes the saved blocks. It replaces only the rejected version, so
+/// Gives all copies the chosen version of each saved block, and then deletes the saved blocks. It replaces only the rejected version, so
 /// it undoes no later write, and can be repeated after an interruption.
 /// </summary>
-/// <param name="secondary">Null for an only copy.</param>
-internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContext context, OwnDisk disk, ReadRepair repair)
-    : VerifyJob(id, context, disk.Device.LengthBytes, secondary?.Stopped ?? context.Tasks.Closing)
+/// <param name="peers">Empty for an only copy.</param>
+internal sealed class ChoiceRun(
+    string id, PeerReplica[] peers, PrimaryContext context, OwnDisk disk, ReadRepair repair, CancellationToken stopped)
+    : VerifyJob(id, context, disk.Device.LengthBytes, stopped)
 {
     private readonly BlockChoice choice = VerifyId.ChoiceOf(id)!.Value;
 
@@ -19,11 +20,12 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
     protected override async Task<(VerifyState State, string? Message)> WorkAsync()
     {
         SavedBlocks saved = Context.Options.SavedBlocks;
-        await using IBlockDevice? remote = await OpenRemoteAsync(SavedBlockDevice.Id);
+        await using Opened remotes = await Opened.OnEachAsync(peers, peer => OpenAsync(peer, SavedBlockDevice.Id));
 
-        // The secondary has more if it was the primary while this copy had an agent of version 0.1.
-        IEnumerable<SavedBlock> theirs = remote is null ? [] : await SavedBlockDevice.ReadFromAsync(remote).WaitAsync(Stopped);
-        SavedBlock[] blocks = [.. (await saved.ReadAllAsync()).UnionBy(theirs, block => block.Key, StringComparer.Ordinal)];
+        // A secondary has more if it was the primary while this copy had an agent of version 0.1.
+        List<SavedBlock>[] theirs = await Task.WhenAll(remotes.Devices.Values.Select(SavedBlockDevice.ReadFromAsync)).WaitAsync(Stopped);
+        SavedBlock[] blocks =
+            [.. (await saved.ReadAllAsync()).UnionBy(theirs.SelectMany(each => each), block => block.Key, StringComparer.Ordinal)];
         if (blocks.Length == 0)
         {
             return (VerifyState.Completed, "no blocks are saved, so nothing was changed");
@@ -34,14 +36,20 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
             SnapshotIdentity[] snapshots = [.. layers.List().Where(r => r.Stage == SnapshotStage.Complete).Select(r => r.Snapshot)];
             SnapshotChoice ofSnapshots = new(snapshots, blocks, choice);
             await ofSnapshots.ApplyAsync(snapshot => layers.OpenCheckAsync(snapshot, () => !Stopped.IsCancellationRequested), Stopped);
-            await ofSnapshots.ApplyAsync(OpenRemoteAsync, Stopped);
+            foreach (PeerReplica peer in peers)
+            {
+                await ofSnapshots.ApplyAsync(snapshot => OpenAsync(peer, snapshot), Stopped);
+            }
         }
 
         int rewritten = choice == BlockChoice.Other ? await RestoreAllAsync(blocks.Where(block => block.SnapshotId is null)) : 0;
 
-        // The secondary comes first, because the primary's blocks let the user repeat this.
-        (remote is null ? BlockStatus.Ok : await SavedBlockDevice.ClearAsync(remote).WaitAsync(Stopped))
-            .Require("the deletion of the secondary's saved blocks");
+        // The secondaries come first, because the primary's blocks let the user repeat this.
+        foreach (IBlockDevice remote in remotes.Devices.Values)
+        {
+            (await SavedBlockDevice.ClearAsync(remote).WaitAsync(Stopped)).Require("the deletion of the secondary's saved blocks");
+        }
+
         (await saved.ClearAsync()).Require("the deletion of the saved blocks");
         CheckedBytes = disk.Device.LengthBytes;
         string kept = $"kept the {(choice == BlockChoice.Primary ? "primary's" : "other")} version of {Size(blocks.Length - rewritten)}";
@@ -50,16 +58,16 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
 
     private static string Size(long blocks) => new ByteQuantity(blocks * SavedBlock.BlockBytes).ToDisplayString();
 
-    private async Task<IBlockDevice?> OpenRemoteAsync(string checkId) =>
-        secondary is null ? null : await secondary.Link.OpenSnapshotCheckAsync(checkId, Stopped);
+    private async Task<IBlockDevice?> OpenAsync(PeerReplica peer, string checkId) =>
+        await peer.Link.OpenSnapshotCheckAsync(checkId, Stopped);
 
     /// <summary>Returns the number of blocks that the guest has written since.</summary>
     private async Task<int> RestoreAllAsync(IEnumerable<SavedBlock> blocks)
     {
-        await using IBlockDevice? repairs = secondary is null ? null : await secondary.Link.OpenRepairsAsync(Stopped);
+        await using Opened repairs = await Opened.OnEachAsync(peers, peer => peer.Link.OpenRepairsAsync(Stopped).AsTask());
 
-        // No map names these writes. After a crash between the two disks, only a verify finds the difference.
-        await (secondary is null ? default : disk.Lineage.NoteRepairAsync(true));
+        // No map names these writes. After a crash between the disks, only a verify finds the difference.
+        await (peers is [] ? default : disk.Lineage.NoteRepairAsync(true));
         int rewritten = 0;
         foreach (SavedBlock block in blocks)
         {
@@ -67,18 +75,18 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
         }
 
         (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
-        await (secondary is null ? default : disk.Lineage.NoteRepairAsync(false));
+        await (peers is [] ? default : disk.Lineage.NoteRepairAsync(false));
         return rewritten;
     }
 
-    private async Task<bool> TryRestoreAsync(SavedBlock block, IBlockDevice? repairs)
+    private async Task<bool> TryRestoreAsync(SavedBlock block, Opened repairs)
     {
         byte[] present = new byte[SavedBlock.BlockBytes];
         using OwnDisk.Locked locked = await disk.LockAsync(block.Range);
         Stopped.ThrowIfCancellationRequested();
         RequireUnused();
         Context.Tasks.Assert(
-            disk.Lineage.Record.HasPendingRepair || secondary is not { IsGone: false }, "a choice is stored before it changes a disk");
+            disk.Lineage.Record.HasPendingRepair || peers.All(peer => peer.IsGone), "a choice is stored before it changes a disk");
         (await disk.Watched.WaitAsync(disk.Device.ReadAsync(block.Range.Offset, present))).Require($"a read of {block.Range}");
         if (block.Is(BlockChoice.Primary, present))
         {
@@ -90,8 +98,47 @@ internal sealed class ChoiceRun(string id, PeerReplica? secondary, PrimaryContex
             return false;
         }
 
-        await (secondary is null ? Task.CompletedTask
-            : repair.RepairSecondaryAsync(secondary, repairs ?? secondary.Link, block.Range));
+        foreach (PeerReplica peer in peers)
+        {
+            await repair.RepairSecondaryAsync(peer, repairs.Devices.GetValueOrDefault(peer, peer.Link), block.Range);
+        }
+
         return true;
+    }
+
+    /// <summary>A second connection to each peer that offers it.</summary>
+    private sealed class Opened : IAsyncDisposable
+    {
+        public Dictionary<PeerReplica, IBlockDevice> Devices { get; } = [];
+
+        public static async Task<Opened> OnEachAsync(PeerReplica[] peers, Func<PeerReplica, Task<IBlockDevice?>> open)
+        {
+            Opened opened = new();
+            try
+            {
+                foreach (PeerReplica peer in peers)
+                {
+                    if (await open(peer) is { } device)
+                    {
+                        opened.Devices[peer] = device;
+                    }
+                }
+
+                return opened;
+            }
+            catch
+            {
+                await opened.DisposeAsync();
+                throw;
+            }
+        }
+
+        public async ValueTask DisposeAsync()
+        {
+            foreach (IBlockDevice device in Devices.Values)
+            {
+                await device.DisposeAsync();
+            }
+        }
     }
 }

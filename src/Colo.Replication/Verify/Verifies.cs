@@ -39,10 +39,10 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
     /// </summary>
     public bool IsWantedWith(PeerReplica? peer) => peer is { IsVerified: false } && disk.Lineage.Record.NeedsVerify;
 
-    /// <param name="secondary">Null unless it is in sync.</param>
+    /// <param name="peers">Those in sync. The partner comes first.</param>
     /// <param name="isAlone">The volume has no other copy.</param>
     /// <param name="requireUnused">Throws if a choice must not change the disk now.</param>
-    public void Start(VerifyOrder order, PeerReplica? secondary, bool isAlone, Action requireUnused)
+    public void Start(VerifyOrder order, PeerReplica[] peers, bool isAlone, Action requireUnused)
     {
         (string id, long bytesPerSecond, IReadOnlyList<BlockRange> first) = order;
         lock (starting)
@@ -62,7 +62,7 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
             }
 
             BlockChoice? choice = VerifyId.ChoiceOf(id);
-            if (secondary is null && !isAlone)
+            if (peers is [] && !isAlone)
             {
                 string need = choice is null ? "so there is nothing to compare with" : "and a choice must reach both copies";
                 throw new ReplicationException(ReplicationFault.WrongState, $"the secondary is not in sync, {need}");
@@ -74,16 +74,18 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
             }
 
             ResyncLimit limit = new(bytesPerSecond);
+            CancellationTokenSource stop =
+                CancellationTokenSource.CreateLinkedTokenSource([context.Tasks.Closing, .. peers.Select(peer => peer.Stopped)]);
             VerifyJob job = choice is not null
-                ? new ChoiceRun(id, secondary, context, disk, repair) { Limit = limit, RequireUnused = requireUnused }
-                : secondary is null ? new SingleCopyScan(id, context, disk) { Limit = limit }
-                : new VerifyRun(id, secondary, context, disk, repair) { Limit = limit, First = first };
-            PeerReplica? wantedWith = choice is null && IsWantedWith(secondary) ? secondary : null;
-            secondary?.BeginVerify(job);
+                ? new ChoiceRun(id, peers, context, disk, repair, stop.Token) { Limit = limit, RequireUnused = requireUnused }
+                : peers is [] ? new SingleCopyScan(id, context, disk) { Limit = limit }
+                : new VerifyRun(id, peers, context, disk, repair, stop.Token) { Limit = limit, First = first };
+            PeerReplica? wantedWith = choice is null ? peers.Take(1).FirstOrDefault(IsWantedWith) : null;
+            Array.ForEach(peers, peer => peer.BeginVerify(job));
             wantedWith?.IsVerified = true;
             formerDifferentBytes = DifferentBytes;
             (last, lastCheck) = (job, choice is null ? job : lastCheck);
-            context.Tasks.Own(Task.Run(() => RunAsync(job, wantedWith)));
+            context.Tasks.Own(Task.Run(() => RunAsync(job, peers, wantedWith, stop)));
         }
     }
 
@@ -121,13 +123,17 @@ internal sealed class Verifies(PrimaryContext context, OwnDisk disk, ReadRepair 
         }
     }
 
-    private async Task RunAsync(VerifyJob job, PeerReplica? wantedWith)
+    private async Task RunAsync(VerifyJob job, PeerReplica[] peers, PeerReplica? wantedWith, CancellationTokenSource stop)
     {
         bool hasEnded = await job.RunAsync(interrupted: () => wantedWith?.IsVerified = false);
+        stop.Dispose();
         context.Observer.VerifyEnded(job.Progress);
+
+        // A difference was saved only on the two copies that were compared.
+        Array.ForEach(peers.Length > 1 ? peers : [], ShareSavedBlocks);
         try
         {
-            await (hasEnded && wantedWith is not null ? disk.Lineage.VerifiedAsync(wantedWith.Number) : default);
+            await (hasEnded && wantedWith is { IsVerified: true } ? disk.Lineage.VerifiedAsync(wantedWith.Number) : default);
         }
         catch (IOException)
         {

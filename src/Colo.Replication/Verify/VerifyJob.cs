@@ -79,7 +79,7 @@ internal abstract class VerifyJob(string id, PrimaryContext context, long totalB
 
     /// <summary>Null if all are null.</summary>
     protected static string? Sentences(params string?[] parts) =>
-        string.Join(". Also, ", parts.OfType<string>()) is { Length: > 0 } text ? text : null;
+        string.Join(". Also, ", parts.OfType<string>().Distinct()) is { Length: > 0 } text ? text : null;
 
     private void End(VerifyState state, string? failure) => Volatile.Write(ref ended, Measure(state, context.Time.GetUtcNow(), failure));
 

@@ -4,11 +4,13 @@ using Colo.Contracts;
 namespace Colo.Replication;
 
 /// <summary>
-/// Compares and repairs both disks while the guest writes, see README.md, "Verify". The first comparison takes no lock, so that no guest
+/// Compares this disk with that of each peer in turn, and repairs them, see README.md, "Verify". The first comparison takes no lock, so
+/// that no guest
 /// write waits. A write in flight may make the checksums differ, so such a block is compared again under its range lock.
 /// </summary>
-internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext context, OwnDisk disk, ReadRepair repair)
-    : VerifyJob(id, context, disk.Device.LengthBytes, secondary.Stopped)
+internal sealed class VerifyRun(
+    string id, PeerReplica[] peers, PrimaryContext context, OwnDisk disk, ReadRepair repair, CancellationToken stopped)
+    : VerifyJob(id, context, disk.Device.LengthBytes, stopped)
 {
     /// <summary>The largest range whose checksums the secondary returns in one read.</summary>
     private const int StepBytes = ChecksumDevice.MaxReadBytes / ChecksumDevice.ChecksumBytes * ChecksumDevice.BlockBytes;
@@ -26,8 +28,10 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
 
     private readonly TimeProvider time = context.Time;
     private readonly ChecksumDevice ours = new(disk.Device);
-    private readonly Connections theirs = new(secondary, new(context, disk, secondary));
-    private readonly RangeList lost = new();
+    private readonly Connections[] rounds = [.. peers.Select(peer => new Connections(peer, new(context, disk, peer)))];
+    private readonly Vote vote = new(context, repair, peers);
+    private RangeList lost = new();
+    private int round;
     private bool hasNotedRepair;
     private bool hasReported;
     private volatile Step? awaited;
@@ -37,50 +41,59 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     /// <summary>Ranges that a copy has reported as damaged. They would otherwise wait for hours on a large disk.</summary>
     public IReadOnlyList<BlockRange> First { get; init; } = [];
 
-    public override long UnsavedBytes => theirs.Saver.UnsavedBytes;
+    public override long UnsavedBytes => rounds.Sum(each => each.Saver.UnsavedBytes);
 
     public override BlockRange? LateRange =>
         awaited is { } last && time.GetElapsedTime(last.Since) >= PendingCalls.SlowDiskCall ? last.Range : null;
 
     private long LengthBytes => disk.Device.LengthBytes;
 
+    private PeerReplica Secondary => peers[round];
+
+    private Connections Theirs => rounds[round];
+
     protected override async Task<(VerifyState State, string? Message)> WorkAsync()
     {
-        if (!await CompareAllAsync())
+        List<SnapshotComparison?> snapshots = [];
+        for (int next = 0; next < peers.Length; next++)
         {
-            return (VerifyState.NotSupported, $"{secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent");
+            (round, lost) = (next, new());
+            if (!await CompareAllAsync())
+            {
+                return (VerifyState.NotSupported, $"{Secondary.Link.PeerNode} offers no checksums of its disk. It is not an agent");
+            }
+
+            // The snapshots read the unchanged blocks from the disk.
+            await UntilPrimaryIsRepairedAsync();
+            snapshots.Add(await CompareSnapshotsAsync());
         }
 
-        // The snapshots read the unchanged blocks from the disk.
-        await UntilPrimaryIsRepairedAsync();
-        SnapshotComparison? snapshots = await CompareSnapshotsAsync();
-        string? failure = Sentences(
-            lost.Bytes == 0 ? null
-                : $"neither disk can read {lost}. Everything else was compared. Write to these places in the guest (restore their files)",
-            theirs.Saver.Failure,
-            snapshots?.Failure);
+        string? unreadable = lost.Bytes == 0 ? null
+            : $"{(peers.Length > 1 ? "no" : "neither")} disk can read {lost}. Everything else was compared. "
+                + "Write to these places in the guest (restore their files)";
+        string? failure = Sentences([unreadable, .. rounds.Select(each => each.Saver.Failure), .. snapshots.Select(each => each?.Failure)]);
         return failure is null
-            ? (VerifyState.Completed, Sentences(snapshots?.Repairs, snapshots?.Differences))
+            ? (VerifyState.Completed,
+                Sentences([vote.Summary, .. snapshots.SelectMany(each => new[] { each?.Repairs, each?.Differences })]))
             : (VerifyState.Failed, failure);
     }
 
     private async Task<bool> CompareAllAsync()
     {
-        CancellationToken stopped = secondary.Stopped;
-        await using Connections opened = theirs;
+        await using Connections opened = Theirs;
         ResyncThrottle throttle = new(() => disk.GuestRequests, Limit, time);
         CommonHoles holes = new(
             LengthBytes,
             Context.Options.MinSkippedHoleBytes,
             (range, extents) => disk.Device.GetExtentsAsync(range, extents, maxExtents: 1),
             async (range, extents) =>
-                await AnswerInTimeAsync(secondary.Link.GetExtentsAsync(range, extents, maxExtents: 1).AsTask())
+                await AnswerInTimeAsync(Secondary.Link.GetExtentsAsync(range, extents, maxExtents: 1).AsTask())
                 ?? BlockStatus.IoError);
         await RepairFirstAsync();
         long throttled = 0;
         for (long offset = 0; offset < LengthBytes; offset += StepBytes)
         {
-            if (!await theirs.TryOpenAsync(withRepairs: false))
+            if (!await Theirs.TryOpenAsync(withRepairs: false))
             {
                 return false;
             }
@@ -91,7 +104,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             await ExposeMediumAsync(disk, offset);
             foreach (BlockRange block in await FindDifferencesAsync(step, isLocked: false) ?? BlocksOf(step))
             {
-                if (!await theirs.TryOpenAsync(withRepairs: true))
+                if (!await Theirs.TryOpenAsync(withRepairs: true))
                 {
                     return false;
                 }
@@ -99,14 +112,14 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
                 await RepairIfDifferentAsync(block);
             }
 
-            CheckedBytes = step.End;
+            CheckedBytes = ((round * LengthBytes) + step.End) / peers.Length;
             awaited = null;
 
             // A restart forgets the blocks that were not saved. The note makes a verify find them again.
             await NoteRepairAsync(isPending: UnsavedBytes > 0);
-            await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), stopped);
+            await throttle.PauseAsync(ours.BytesRead - throttled, time.GetElapsedTime(began), Stopped);
             throttled = ours.BytesRead;
-            stopped.ThrowIfCancellationRequested();
+            Stopped.ThrowIfCancellationRequested();
         }
 
         return true;
@@ -118,7 +131,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         foreach (BlockRange grain in First.Where(range => range.End <= LengthBytes)
             .SelectMany(range => range.ExpandTo(GrainBytes, LengthBytes).Split(GrainBytes)).Take(MaxFirstGrains))
         {
-            await theirs.TryOpenAsync(withRepairs: true);
+            await Theirs.TryOpenAsync(withRepairs: true);
             using OwnDisk.Locked locked = await disk.LockAsync(grain);
             RequireReplicating();
             if (disk.OutOfSync.ToRepair?.IsAnySet(grain) != true)
@@ -165,9 +178,9 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             return null;
         }
 
-        await using BlockSaver saver = theirs.Saver;
-        SnapshotComparison comparison = new(layers, new(secondary.Link, saver), new(() => disk.GuestRequests, Limit, time), time);
-        await comparison.RunAsync(secondary.Stopped);
+        await using BlockSaver saver = Theirs.Saver;
+        SnapshotComparison comparison = new(layers, new(Secondary.Link, saver), new(() => disk.GuestRequests, Limit, time), time);
+        await comparison.RunAsync(Stopped);
         return comparison;
     }
 
@@ -194,7 +207,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         // Not pooled, because a read that timed out may still write to it.
         byte[] remote = new byte[blocks.Length * ChecksumDevice.ChecksumBytes];
         byte[] own = new byte[remote.Length];
-        Task<BlockStatus> remoteRead = theirs.Checksums!.ReadAsync(offset, remote).AsTask();
+        Task<BlockStatus> remoteRead = Theirs.Checksums!.ReadAsync(offset, remote).AsTask();
         ValueTask<BlockStatus> ownRead = ours.ReadAsync(offset, own);
         BlockStatus ownStatus = await (isLocked ? disk.Watched.WaitAsync(ownRead) : ownRead);
         if (!isLocked && ownStatus == BlockStatus.Ok)
@@ -202,8 +215,8 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
             awaited = new(range, time.GetTimestamp());
         }
 
-        theirs.LastRead = await AnswerInTimeAsync(remoteRead);
-        if (ownStatus != BlockStatus.Ok || theirs.LastRead != BlockStatus.Ok)
+        Theirs.LastRead = await AnswerInTimeAsync(remoteRead);
+        if (ownStatus != BlockStatus.Ok || Theirs.LastRead != BlockStatus.Ok)
         {
             return null;
         }
@@ -226,7 +239,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     {
         try
         {
-            return await remoteRead.WaitAsync(Context.Options.PeerTimeout, time, secondary.Stopped);
+            return await remoteRead.WaitAsync(Context.Options.PeerTimeout, time, Stopped);
         }
         catch (TimeoutException)
         {
@@ -261,7 +274,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         }
 
         AddDifference(block);
-        if (theirs.Saver.SkipsAtLimit(block.Length))
+        if (peers.Length == 1 && Theirs.Saver.SkipsAtLimit(block.Length))
         {
             return;
         }
@@ -269,19 +282,21 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
         await NoteRepairAsync(isPending: true);
         (byte[] own, byte[] remote) = (new byte[block.Length], new byte[block.Length]);
         (await disk.Watched.WaitAsync(disk.Device.ReadAsync(block.Offset, own))).Require($"a read of {block} of the primary disk");
-        (await AnswerInTimeAsync(theirs.Repairs.ReadAsync(block.Offset, remote).AsTask()) ?? BlockStatus.IoError)
+        (await AnswerInTimeAsync(Theirs.Repairs.ReadAsync(block.Offset, remote).AsTask()) ?? BlockStatus.IoError)
             .Require($"a read of {block} of the secondary disk");
         await SaveAndRepairAsync(block, own, remote);
     }
 
-    /// <summary>Nothing proves that the primary's content is right. So the secondary's is overwritten only after it was saved.</summary>
+    /// <summary>Unless a third copy decides, the secondary's content is overwritten only after it was saved.</summary>
     private async Task SaveAndRepairAsync(BlockRange range, byte[] own, byte[] remote)
     {
         Context.Tasks.Assert(disk.IsLocked(range), "a difference counts as damage only while no write to it is in flight");
 
         // Linux returns older content after a failed writeback, and reports that only to a flush.
         (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
-        if (await theirs.Saver.TrySaveAsync(disk.DifferencesAt(range.Offset, own, remote)))
+        await vote.DecideAsync(Secondary, range, own, remote, Stopped);
+        if (disk.DifferencesAt(range.Offset, own, remote) is var undecided
+            && (undecided is [] || await Theirs.Saver.TrySaveAsync(undecided)))
         {
             await NoteAndRepairAsync(range);
         }
@@ -315,13 +330,16 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
                 case (BlockStatus.Ok, _) or (_, BlockStatus.Ok):
                     await RepairFromReadableAsync(grain, own);
                     break;
+                case var _ when await vote.TryRestoreAsync(Secondary, grain, Stopped):
+                    await RepairFromReadableAsync(grain, BlockStatus.Ok);
+                    break;
                 default:
                     lost.Add(grain);
                     break;
             }
         }
 
-        if (isReadable && theirs.LastRead is not (null or BlockStatus.Ok))
+        if (isReadable && Theirs.LastRead is not (null or BlockStatus.Ok))
         {
             // The next blocks would fail in the same way, and the whole disk would be read over the network.
             throw new ReplicationException(
@@ -331,7 +349,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
 
     private async Task<(BlockStatus Own, BlockStatus? Remote)> ReadBothAsync(BlockRange grain, byte[] own, byte[] remote)
     {
-        Task<BlockStatus> remoteRead = secondary.Link.ReadAsync(grain.Offset, remote).AsTask();
+        Task<BlockStatus> remoteRead = Secondary.Link.ReadAsync(grain.Offset, remote).AsTask();
         return (await disk.Watched.WaitAsync(disk.Device.ReadAsync(grain.Offset, own)), await AnswerInTimeAsync(remoteRead));
     }
 
@@ -359,7 +377,7 @@ internal sealed class VerifyRun(string id, PeerReplica secondary, PrimaryContext
     private async Task NoteAndRepairAsync(BlockRange block)
     {
         await NoteRepairAsync(isPending: true);
-        await repair.RepairSecondaryAsync(secondary, theirs.Repairs, block);
+        await repair.RepairSecondaryAsync(Secondary, Theirs.Repairs, block);
     }
 
     /// <summary>No map names a block that differs. If the process ends before its repair does, only another verify finds it.</summary>

@@ -178,7 +178,7 @@ public sealed partial class GuestEndpoints(
         {
             return spec is not null && links.CanReachPeers
                 && await records.OfGuests(spec).Store.ReadAsync(CancellationToken.None) is { } record
-                && (record.Primary == options.NodeName || record.Secondary == options.NodeName);
+                && (record.Primary == options.NodeName || record.ReplicatesTo(options.NodeName));
         }
         catch (Exception)
         {

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using Colo.Contracts;
 using Colo.Replication;
 
 namespace Colo.Agent.Volumes;
@@ -168,7 +169,7 @@ internal static class LineageJson
         Life = lineage.Life,
         PeerNode = lineage.PeerNode,
         PeerLife = lineage.PeerLife,
-        NextPeer = lineage.NextPeer,
+        FurtherPeers = lineage.FurtherPeers is [] ? null : lineage.FurtherPeers,
         PeerSyncPoint = lineage.PeerSyncPoint,
         SyncPointBeforeResync = lineage.SyncPointBeforeResync,
         BeforeRejoin = lineage.UnchangedSince.Value,
@@ -204,7 +205,11 @@ internal static class LineageJson
             Life = lineage.Life,
             PeerNode = lineage.PeerNode,
             PeerLife = lineage.PeerLife,
-            NextPeer = lineage.NextPeer is { Node.Length: <= MaxNameLength, Life.Length: <= MaxNameLength } next ? next : null,
+            FurtherPeers =
+            [
+                .. (lineage.FurtherPeers ?? [lineage.NextPeer!]).Take(VolumeRecord.MaxSecondaries)
+                    .Where(peer => peer is { Node.Length: <= MaxNameLength, Life.Length: <= MaxNameLength }),
+            ],
             PeerSyncPoint = lineage.PeerSyncPoint,
             SyncPointBeforeResync = lineage.SyncPointBeforeResync,
             UnchangedSince = new(lineage.BeforeRejoin),
@@ -297,7 +302,11 @@ internal sealed record StoredLineage
     public string PeerLife { get; init; } = "";
 
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
-    public NextPeer? NextPeer { get; init; }
+    public IReadOnlyList<FurtherPeer>? FurtherPeers { get; init; }
+
+    /// <summary>Version 0.1 stored its only further peer here.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public FurtherPeer? NextPeer { get; init; }
 
     public long PeerSyncPoint { get; init; }
 

@@ -12,7 +12,7 @@ internal static class ReplicaStateMigration
     public static StoredReplica ToCurrent(StoredReplica stored) => stored with
     {
         // Version 1 had no layers.
-        Version = stored.Version == 1 ? StoredReplica.CurrentVersion : stored.Version,
+        Version = stored.Version == 1 ? StoredReplica.TwoCopiesVersion : stored.Version,
         Layers = stored.Layers ?? [],
         RecordId = stored.RecordId ?? "",
         Spec = stored.Spec is { Settings: null, Buffer: not null } spec

@@ -43,7 +43,7 @@ internal static class DeletionCheck
             $"volume {uid}: the call is based on revision {request.RecordRevision} of the record, "
                 + $"which has revision {Math.Max(record.Revision, known.RecordRevision)} now");
         Require(
-            record.Primary != node && (!record.ReplicatesTo(node) || record.SecondaryState != SecondaryState.InSync),
+            record.Primary != node && !record.IsInSync(node),
             $"volume {uid}: the record says that node {node} holds every write");
         return record;
     }

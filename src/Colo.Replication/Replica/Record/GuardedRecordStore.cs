@@ -81,8 +81,8 @@ public sealed class GuardedRecordStore(IVolumeRecordStore records, ReplicaMetada
     private FillState FillOf(StoredReplica known, VolumeRecord record)
     {
         bool isPrimary = record.Term == known.Spec.Term && record.Primary == node;
-        bool isSecondary = record.Term == known.Spec.Term && record.Secondary == node;
-        bool isInSync = record.SecondaryState == SecondaryState.InSync;
+        bool isSecondary = record.Term == known.Spec.Term && record.ReplicatesTo(node);
+        bool isInSync = record.IsInSync(node);
         if (record.AwaitsFill)
         {
             // The state of an early release has no fill. An outdated secondary is about to be overwritten with a disk that is not filled.

@@ -45,7 +45,7 @@ public static class RecordCheck
     /// <summary>A primary reconnects to its stored peer after a restart. A late call must not replace it with a former one.</summary>
     public static void RequireSecondary(VolumeRecord? record, PeerSpec? peer)
     {
-        if (record is { Secondary.Length: > 0 } && peer is not null && peer.Node != record.Secondary)
+        if (record is { Secondary.Length: > 0 } && peer is not null && !record.ReplicatesTo(peer.Node))
         {
             throw new VolumeFaultException(
                 VolumeFaultKind.Precondition, $"the record names {record.Secondary} as the secondary, not {peer.Node}");

@@ -19,7 +19,7 @@ internal sealed class StaleCheck(ReplicaParts parts)
         string node = parts.Environment.NodeName;
         return await TryReadAsync(token) is { } record
             && record.Primary != node
-            && (record.Term != spec.Term || !record.ReplicatesTo(node) || record.SecondaryState != SecondaryState.InSync);
+            && (record.Term != spec.Term || !record.IsInSync(node));
     }
 
     /// <summary>Null if the record cannot be read in time.</summary>

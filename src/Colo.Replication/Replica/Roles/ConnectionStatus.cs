@@ -2,38 +2,13 @@ using Colo.Blocks;
 
 namespace Colo.Replication;
 
-/// <summary>The state and latencies of a primary's successive connections to its secondary. Thread-safe. Owns no connection.</summary>
+/// <summary>The state and latencies of a primary's successive connections to each secondary. Thread-safe. Owns no connection.</summary>
 internal sealed class ConnectionStatus
 {
     private readonly Lock guard = new();
     private readonly long[] former = new long[LatencyBuckets.Count];
-    private ISecondaryConnection? current;
-    private string failure = "";
+    private readonly Dictionary<string, Link> links = new(StringComparer.Ordinal);
     private TimeSpan? silenceLimit;
-
-    public bool IsUp
-    {
-        get
-        {
-            lock (guard)
-            {
-                return current is { Lost.IsCompleted: false };
-            }
-        }
-    }
-
-    public string Failure
-    {
-        get
-        {
-            lock (guard)
-            {
-                return failure.Length > 0 ? failure
-                    : current is { Lost: { IsCompletedSuccessfully: true } lost } ? lost.Result
-                    : "";
-            }
-        }
-    }
 
     public IReadOnlyList<long> Latencies
     {
@@ -42,19 +17,31 @@ internal sealed class ConnectionStatus
             lock (guard)
             {
                 long[] all = [.. former];
-                Add(all, current);
+                foreach (Link link in links.Values)
+                {
+                    Add(all, link.Connection);
+                }
+
                 return all;
             }
         }
     }
 
-    public void Attached(ISecondaryConnection link)
+    public Link To(string node)
     {
         lock (guard)
         {
-            Add(former, current);
-            (current, failure) = (link, "");
-            link.LimitSilence(silenceLimit);
+            return links.GetValueOrDefault(node) ?? new(null);
+        }
+    }
+
+    public void Attached(ISecondaryConnection connection)
+    {
+        lock (guard)
+        {
+            Add(former, To(connection.PeerNode).Connection);
+            links[connection.PeerNode] = new(connection);
+            connection.LimitSilence(silenceLimit);
         }
     }
 
@@ -64,15 +51,19 @@ internal sealed class ConnectionStatus
         lock (guard)
         {
             silenceLimit = limit;
-            current?.LimitSilence(limit);
+            foreach (Link link in links.Values.Where(link => link.IsUp))
+            {
+                link.Connection!.LimitSilence(limit);
+            }
         }
     }
 
-    public void Failed(string reason)
+    /// <param name="isRejected">The copy's content is unrelated or newer. That counts until it is attached.</param>
+    public void Failed(string node, string reason, bool isRejected = false)
     {
         lock (guard)
         {
-            failure = reason;
+            links[node] = To(node) with { AttachFailure = reason, IsRejected = isRejected || To(node).IsRejected };
         }
     }
 
@@ -83,5 +74,12 @@ internal sealed class ConnectionStatus
         {
             sum[i] += more[i];
         }
+    }
+
+    internal sealed record Link(ISecondaryConnection? Connection, string? AttachFailure = null, bool IsRejected = false)
+    {
+        public bool IsUp => Connection is { Lost.IsCompleted: false };
+
+        public string Failure => AttachFailure ?? (Connection is { Lost: { IsCompletedSuccessfully: true } lost } ? lost.Result : "");
     }
 }

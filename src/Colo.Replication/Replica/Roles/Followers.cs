@@ -119,8 +119,7 @@ internal sealed class Followers(SecondaryRole role, ReplicaParts parts)
         role.IsConnected ? null
         : await role.TryReadRecordAsync(CancellationToken.None) is not { } record ? "the primary is gone, and the record cannot be read"
         : AllowsTakeover(record)
-            || (record.Term == role.Term.Value && record.Secondary == Node
-                && record.SecondaryState == SecondaryState.InSync) ? null
+            || (record.Term == role.Term.Value && record.IsInSync(Node)) ? null
         : "the primary is gone, and this copy may lack its writes";
 
     /// <summary>True after a failover or switchover to this node that discards no write. A pod must never lose writes to a VM.</summary>
@@ -147,7 +146,7 @@ internal sealed class Followers(SecondaryRole role, ReplicaParts parts)
     {
         try
         {
-            VolumeRecord stale = record with { SecondaryState = SecondaryState.Stale };
+            VolumeRecord stale = record.WithoutCandidates();
             if (record.SecondaryState == SecondaryState.InSync
                 && !(await parts.Records.TryReplaceAsync(record, stale, CancellationToken.None)).Done)
             {

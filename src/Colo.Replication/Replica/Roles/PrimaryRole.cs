@@ -24,11 +24,10 @@ public sealed partial class PrimaryRole
     private readonly string uid;
     private readonly bool mayHaveInFlight;
     private readonly CancellationTokenSource closing = new();
-    private readonly ConnectionStatus link = new();
+    private readonly ConnectionStatus links = new();
     private readonly SemaphoreSlim attaching = new(1);
     private Task watching = Task.CompletedTask;
     private TimeSpan? promotedIn;
-    private volatile string? rejectedNode;
 
     private PrimaryRole(
         IReplicaEnvironment environment,
@@ -53,13 +52,13 @@ public sealed partial class PrimaryRole
 
     public ValueTask<BlockStatus> FlushDiskAsync() => storage.File.FlushAsync();
 
-    public string AttachFailure => link.Failure;
+    public string AttachFailure => links.To(Partner?.Node ?? "").Failure;
 
     internal PrimaryReplica Replica => replica;
 
     internal LayeredDisk Disk => storage.File;
 
-    public VolumeCounters Counters => new(this, guest.Latencies(), observer.Errors, link.Latencies, observer.Pauses)
+    public VolumeCounters Counters => new(this, guest.Latencies(), observer.Errors, links.Latencies, observer.Pauses)
     {
         VerifyDifferentBytes = replica.VerifyDifferentBytes,
     };
@@ -152,15 +151,14 @@ public sealed partial class PrimaryRole
         {
             await ConnectAsync(peer, requested, isRejoin: false, token);
         }
-        catch (VolumeFaultException e) when (replica.ServeState != ServeState.Replicating)
+        catch (VolumeFaultException e) when (!IsAttached(peer.Node))
         {
-            rejectedNode = e.InnerException is ReplicationException { Fault: ReplicationFault.Unrelated } ? peer.Node : rejectedNode;
-            link.Failed(e.Message);
+            links.Failed(peer.Node, e.Message, isRejected: e.InnerException is ReplicationException { Fault: ReplicationFault.Unrelated });
             throw;
         }
         catch (SecondaryConnectionException e)
         {
-            link.Failed(e.Message);
+            links.Failed(peer.Node, e.Message);
             throw ConnectionFault(peer, e);
         }
     }
@@ -216,13 +214,14 @@ public sealed partial class PrimaryRole
         }
     });
 
-    public Task DetachAsync(CancellationToken token) => MapFaultsAsync(async () => await replica.DetachSecondaryAsync(term, token));
+    public Task DetachAsync(string node, CancellationToken token) =>
+        MapFaultsAsync(async () => await replica.DetachSecondaryAsync(term, node, token));
 
     public void Apply(ReplicaSpec spec)
     {
         (replica.ResyncSettings, replica.WantsSingleCopy) = (spec.Settings.Resync, spec.Settings.Replicas == 1);
         replica.RecoversCheckpoint = spec.RecoversCheckpoint;
-        link.LimitSilence(spec.FastTimeout);
+        links.LimitSilence(spec.FastTimeout);
     }
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>
@@ -239,13 +238,17 @@ public sealed partial class PrimaryRole
         ServeState serving = replica.ServeState;
         status.State = storage.State ?? StateOf(serving);
         status.SecondaryState = replica.Record is { } record ? record.SecondaryState : SecondaryState.Unspecified;
+        ConnectionStatus.Link link = links.To(Partner?.Node ?? "");
+        status.Peer = Partner?.ToProto();
         status.Connected = link.IsUp && serving == ServeState.Replicating;
         status.RecordRevision = replica.Record?.Revision ?? 0;
         status.AttachFailure = status.Connected ? "" : link.Failure;
         status.DefersStale = replica.DefersStale;
-        status.Suspended = serving is ServeState.Confirming or ServeState.Waiting or ServeState.Suspended && !status.DefersStale;
+        string? leaving = replica.LeaveReason;
+        status.Suspended = leaving is not null
+            || (serving is ServeState.Confirming or ServeState.Waiting or ServeState.Suspended && !status.DefersStale);
         status.AwaitsSecondary = serving == ServeState.Waiting;
-        status.SuspendedReason = status.Suspended ? replica.ServeReason : "";
+        status.SuspendedReason = status.Suspended ? leaving ?? replica.ServeReason : "";
         if (serving == ServeState.Fenced)
         {
             status.Fault = replica.ServeReason;
@@ -254,14 +257,14 @@ public sealed partial class PrimaryRole
         status.RecoversWrites = replica.RecoversWrites;
         status.GaveUpWrites = replica.HasGivenUpWrites;
         status.CannotRepair = replica.CannotRepair;
-        status.RejectsSecondary = rejectedNode is not null && rejectedNode == metadata.Current.Spec.Peer?.Node;
+        status.RejectsSecondary = link.IsRejected;
         status.RolledBackBytes = replica.RolledBackBytes;
         status.Epoch = replica.Epoch;
         status.WithoutCheckpoints = metadata.Current.Spec.WithoutCheckpoints;
         status.CheckpointSequence = observer.Checkpoints;
         ProtoMapping.Fill(status, replica.LastCheckpoint);
         status.Resync = ProtoMapping.ToProto(replica.ResyncProgress);
-        status.Move = ProtoMapping.ToProto(replica.Move);
+        status.Peers.AddRange(ReportPeers());
         status.ResyncMaxBytesPerSecond = replica.ResyncSettings.MaxBytesPerSecond;
         status.Verify = ProtoMapping.ToProto(replica.VerifyProgress, replica.VerifyBytesPerSecond);
         (status.Verify.Wanted, status.Verify.UnsavedBytes) = (replica.WantsVerify, replica.UnsavedBytes);
@@ -342,13 +345,13 @@ public sealed partial class PrimaryRole
         return new(kind, $"secondary {peer.Node} at {peer.ReplicationAddress}: {e.Message}", e);
     }
 
-    /// <summary>Fails if a secondary is attached, because a new connection would cut the working one.</summary>
+    /// <summary>Fails if that secondary is attached, because a new connection would cut the working one.</summary>
     private async Task ConnectAsync(PeerSpec peer, ResyncMode requested, bool isRejoin, CancellationToken token)
     {
         using Scope turn = await attaching.LockAsync(token);
         try
         {
-            if (replica.ServeState == ServeState.Replicating)
+            if (IsAttached(peer.Node))
             {
                 throw new VolumeFaultException(VolumeFaultKind.Precondition, "a secondary is attached already. Detach it first");
             }
@@ -390,10 +393,13 @@ public sealed partial class PrimaryRole
             mode = await ModeForAsync(connected, requested, isRejoin, token);
             await replica.AttachSecondaryAsync(term, connected, mode, token);
         });
-        rejectedNode = null;
-        link.Attached(connected);
-        await metadata.UpdateAsync(known => known with { PeerGeneration = connected.PeerGeneration });
-        log.Attached(uid, term.Value, connected.PeerNode, replica.AttachedMode ?? mode);
+        links.Attached(connected);
+        if (Partner?.Node == connected.PeerNode)
+        {
+            await metadata.UpdateAsync(known => known with { PeerGeneration = connected.PeerGeneration });
+        }
+
+        log.Attached(uid, term.Value, connected.PeerNode, replica.Peers.FirstOrDefault(p => p.Node == connected.PeerNode)?.Mode ?? mode);
     }
 
     /// <summary>The caller's choice wins. Without one, the lineages of the two copies decide.</summary>
@@ -425,7 +431,7 @@ public sealed partial class PrimaryRole
     /// </summary>
     private AttachMode ModeWithoutLineage(ISecondaryConnection connected, ResyncMode requested)
     {
-        bool isInSync = replica.Record is { SecondaryState: SecondaryState.InSync } record && record.Secondary == connected.PeerNode
+        bool isInSync = replica.Record?.IsInSync(connected.PeerNode) == true
             && connected.PeerGeneration.Length > 0 && connected.PeerGeneration == metadata.Current.PeerGeneration;
         return requested switch
         {
@@ -452,7 +458,7 @@ public sealed partial class PrimaryRole
     }
 
     /// <summary>
-    /// Reconnects to the secondary after a restart, while the guest's requests wait for it. Retries until the secondary answers or
+    /// Reconnects to a secondary in sync after a restart, while the guest's requests wait for it. Retries until the secondary answers or
     /// the primary times out and degrades. Never starts a full copy: the control plane decides that. The close and the fence end
     /// it with an expected exception.
     /// </summary>
@@ -466,35 +472,36 @@ public sealed partial class PrimaryRole
 
         await replica.Confirmed.WaitAsync(closing.Token);
         using PeriodicTimer timer = new(environment.Limits.RetryInterval, environment.Time);
-        while (replica.ServeState == ServeState.Waiting && !await TryReattachAsync(metadata.Current.Spec.Peer!))
+        do
         {
-            await timer.WaitForNextTickAsync(closing.Token);
+            known = metadata.Current;
+            foreach (PeerSpec peer in known.KnownPeers.Where(peer => replica.Record!.IsInSync(peer.Node)).DefaultIfEmpty(known.Spec.Peer!))
+            {
+                await (replica.ServeState == ServeState.Waiting ? TryReattachAsync(peer) : Task.CompletedTask);
+            }
         }
+        while (replica.ServeState == ServeState.Waiting && await timer.WaitForNextTickAsync(closing.Token));
     }
 
-    /// <returns>False if the caller should retry.</returns>
-    private async Task<bool> TryReattachAsync(PeerSpec peer)
+    private async Task TryReattachAsync(PeerSpec peer)
     {
         try
         {
             await ConnectAsync(peer, ResyncMode.Unspecified, isRejoin: true, closing.Token);
-            return true;
         }
         catch (VolumeFaultException e) when (e.InnerException is ReplicationException
         {
             Fault: ReplicationFault.NeedsResync or ReplicationFault.Unrelated
         })
         {
-            link.Failed(e.Message);
+            links.Failed(peer.Node, e.Message);
             log.AttachFailed(uid, term.Value, peer.ReplicationAddress, e.Message);
-            await replica.GiveUpSecondaryAsync(term, closing.Token);
-            return true;
+            await replica.GiveUpSecondaryAsync(term, peer.Node, closing.Token);
         }
         catch (Exception e) when (e is SecondaryConnectionException or VolumeFaultException or IOException)
         {
-            link.Failed(e.Message);
+            links.Failed(peer.Node, e.Message);
             log.AttachFailed(uid, term.Value, peer.ReplicationAddress, e.Message);
-            return false;
         }
     }
 

@@ -1,0 +1,131 @@
+using System.Collections.Concurrent;
+using Colo.Blocks;
+
+namespace Colo.Replication;
+
+// Handles the failure of a peer. Only the loss of the last one in sync degrades the primary. See COPIES.md.
+public sealed partial class PrimaryReplica
+{
+    private readonly ConcurrentDictionary<string, string> departures = new(StringComparer.Ordinal);
+
+    /// <summary>Null unless requests wait for the record, which must first show that a failed peer is Stale.</summary>
+    internal string? LeaveReason => peers.Leaving is { Link.PeerNode: var node } ? ReasonOfDeparture(node) ?? $"{node} is leaving" : null;
+
+    /// <summary>Null unless that copy has left while another one stayed.</summary>
+    internal string? ReasonOfDeparture(string node) => departures.GetValueOrDefault(node);
+
+    void IPeerOwner.PeerFailed(PeerReplica peer, string reason, BlockStatus status, bool isFlush) =>
+        PeerFailed(peer, reason, status, isFlush);
+
+    /// <summary>Called on the I/O path. Ignores a former peer, whose requests may end late.</summary>
+    /// <param name="status">Ok for a requested detach.</param>
+    private void PeerFailed(PeerReplica peer, string reason, BlockStatus status, bool isFlush = false)
+    {
+        if (peer.IsGone)
+        {
+            return;
+        }
+
+        bool isDiskError = status is not (BlockStatus.Shutdown or BlockStatus.Ok) && !peer.Link.Lost.IsCompleted;
+        peer.HasFailedFlush |= isFlush && isDiskError;
+        if (peer.State is PeerState.Resyncing or PeerState.Copying
+            && (status == BlockStatus.NoSpace || peer.HasFailedFlush || (isDiskError && !records.IsInSync(peer.Link.PeerNode))))
+        {
+            failedResync.Note(peer, status, reason);
+        }
+
+        if (peers.TryDrop(peer))
+        {
+            departures[peer.Link.PeerNode] = reason;
+        }
+        else if (serve.State == ServeState.Replicating && !defaultConnection.HasEnded && peers.TryLeave(peer, records.IsInSync) is { } kept)
+        {
+            departures[peer.Link.PeerNode] = reason;
+            tasks.Own(Task.Run(() => ContinueWithAsync(kept, reason)));
+        }
+        else if (!peer.IsGone)
+        {
+            Degrade(reason, status, ServeState.Replicating, defers: IsOrderlyLoss(peer));
+        }
+    }
+
+    /// <summary>Records the others as Stale, then begins a generation that they never had, then releases the requests.</summary>
+    private async Task ContinueWithAsync(PeerReplica kept, string reason)
+    {
+        string node = kept.Link.PeerNode;
+        using ITimer overdue = tasks.CreateTimer(time, () => serve.HoldReadsWhile(() => peers.Leaving is not null), HoldReadsAfter);
+        try
+        {
+            // If the peers fail together, they stay candidates until the primary has shown that it can serve alone.
+            if (!await ProbeAsync(kept))
+            {
+                return;
+            }
+
+            RequireRecorded(await records.KeepOnlyAsync(node, kept.Stopped), node);
+            if (!records.IsInSync(node))
+            {
+                throw Refused("the record no longer says InSync");
+            }
+
+            await WhileLineageRestsAsync(kept, () => BeginGenerationWithAsync(kept), kept.Stopped);
+            RequireRecorded(await records.SetContentAsync(node, Lineage.Copies[0].Content.ToString(), kept.Stopped), node);
+        }
+        catch (Exception e) when (!OwnedTasks.IsBug(e))
+        {
+            PeerFailed(kept, $"{reason}. The primary cannot continue with {node}: {e.Message}", BlockStatus.Shutdown);
+            return;
+        }
+
+        tasks.Assert(
+            !records.HasCandidateBeside(node) || kept.IsGone, "a primary continues without a peer only if that cannot be promoted");
+
+        // The change of the state also wakes the reads.
+        peers.ExcuseLeaving(kept);
+        serve.TryChange([ServeState.Replicating], ServeState.Replicating, $"with {node}. {reason}");
+    }
+
+    private async Task BeginGenerationWithAsync(PeerReplica kept)
+    {
+        LineageReport? report = await kept.Link.ReadLineageAsync(kept.Stopped);
+        GenerationId shared = Lineage.Current;
+        LineageAnnouncement announcement = await lineage.ContinueWithAsync(kept.Number, options.Node, kept.Link.PeerNode, report);
+        tasks.Assert(announcement.To != shared, "a primary continues with a generation that the leaving peers never had");
+        await kept.Link.AnnounceAsync(announcement, kept.Stopped);
+        await lineage.AnnouncedToPeerAsync(kept.Number);
+    }
+
+    private void BeginAbsence(PeerReplica peer) => lineage.BeginAbsence(
+        peer.Link.PeerNode,
+        peer.SyncPoint,
+        peer.ResyncedFrom is { } name ? (name, peer.ToCopy!) : null,
+        () => [.. Doubtful(), .. peer.Unreadable,
+            .. ActivityLog.RangesOf(peer.HasFailedFlush ? lineage.Activity.HotOrCooling() : [], LengthBytes)]);
+
+    /// <summary>Gives up one copy while another one stays. False if that copy is the only one that counts.</summary>
+    private async Task<bool> TryDetachOneAsync(string node, bool isRequested, CancellationToken token)
+    {
+        if (node.Length == 0 || !(records.HasCandidateBeside(node) || (Attached is { } partner && partner.Link.PeerNode != node)))
+        {
+            return false;
+        }
+
+        using Scope turn = await calls.LockAsync(token);
+        if (peers.On(node) is { } peer)
+        {
+            PeerFailed(peer, $"{node} was detached", BlockStatus.Ok);
+            await peer.Excused.Task.WaitAsync(token);
+        }
+        else if (records.IsInSync(node) && !isRolledBack)
+        {
+            if (isRequested)
+            {
+                RequireEveryWrite();
+            }
+
+            RequireRecorded(await records.SetOneStaleAsync(node, token), node);
+        }
+
+        return !isRolledBack && !records.IsInSync(node);
+    }
+}
