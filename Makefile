@@ -6,6 +6,7 @@
 #   JOBS=4                    test: number of projects that run at the same time
 #   PARTS='rare chaos'        verify: only these parts
 #   SEEDS=1000 SEED_FIRST=1   simulate
+#   REPLICAS=3                chaos, powercut: the number of copies (default: 2)
 #   POINTS=2000               powercut: random power cuts for each recording
 #   DOCS_BASE=/colo/          docs: the path under which the site is served
 #   FUZZ_SECONDS=60           fuzz
@@ -32,6 +33,7 @@ FUZZ_SECONDS ?= 60
 SCALE ?=
 STACKED ?=
 POINTS ?= 2000
+REPLICAS ?= 2
 SEEDS ?= 1000
 SEED_FIRST ?= 1
 ROUNDS ?= 20
@@ -240,9 +242,11 @@ simulate-damage: build ## ... in which the copies have checksums, and blocks are
 	@for first in 40 30000 40000 50000; do $(SIMULATOR) --first $$first --seeds $$(($(SEEDS) / 10)) --checksums || exit; done
 
 chaos: deps build ## Kill, freeze and isolate real processes under load (root)
-	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net11.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))
+	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net11.0/colo-chaos --rounds $(ROUNDS) --replicas $(REPLICAS) $(if $(SEED),--seed $(SEED))
+ifeq ($(REPLICAS),2)
 	@COLO_KILL_ROUNDS=$(ROUNDS) COLO_SEED=$(SEED) tests/integration/Colo.EndToEnd.Tests/bin/$(CONFIGURATION)/net11.0/Colo.EndToEnd.Tests \
 		-noColor -noLogo -class '*SigkillRoundsTests'
+endif
 
 .PHONY: standby
 standby: deps build ## Kill at 50 random steps while a standby applies backups and is promoted
@@ -279,9 +283,9 @@ kubevirt: ## Check the documented VirtualMachine against KubeVirt's API (needs n
 scale: deps build ## Run the operator with 2,000 volumes on 200 simulated nodes
 	@tests/perf/Colo.Scale/bin/$(CONFIGURATION)/net11.0/colo-scale $(SCALE)
 
-powercut: deps build ## Replay power cuts of two agents and check the disks
+powercut: deps build ## Replay power cuts of two or three agents and check the disks
 	@COLO_POWERCUT_EVERY=1 COLO_POWERCUT_POINTS=$(POINTS) tests/faults/Colo.PowerCut.Tests/bin/$(CONFIGURATION)/net11.0/Colo.PowerCut.Tests -noColor -noLogo \
-		-showLiveOutput -class '*PowerCutTests'
+		-showLiveOutput -class '*PowerCutTests' $(if $(filter 3,$(REPLICAS)),-trait,-trait-) Copies=3
 
 stages: deps build ## Interrupt the mount of a claim at each of its requests (root)
 	@COLO_EVERY_REQUEST=1 tests/integration/Colo.CsiNode.Tests/bin/$(CONFIGURATION)/net11.0/Colo.CsiNode.Tests \

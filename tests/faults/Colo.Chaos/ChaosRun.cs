@@ -13,9 +13,12 @@ namespace Colo.Chaos;
 /// <param name="Begin">No round starts after this time.</param>
 internal sealed record ChaosPlan(int Rounds, int Seed, int First, TimeSpan Begin)
 {
+    /// <summary>The volume's spec.replicas: 2 or 3.</summary>
+    public int Replicas { get; init; } = 2;
+
     /// <summary>If false, no round has a disk fault, and plain directories are enough.</summary>
     public bool HasDiskFaults => Enumerable.Range(First, Rounds)
-        .SelectMany(round => FaultSchedule.Round(Seed, round, Environment.IsPrivilegedProcess)).Any(f => f.Kind >= FaultKind.FullDisk);
+        .SelectMany(round => FaultSchedule.Round(this, round, Environment.IsPrivilegedProcess)).Any(f => f.Kind >= FaultKind.FullDisk);
 }
 
 /// <summary>Runs the rounds: write, inject faults, heal them, check. Stops at the first failure.</summary>
@@ -44,7 +47,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         }
 
         log("starting the API server, the operator, three agents and a volume");
-        await using Testbed testbed = await Testbed.StartAsync(logs, plan.HasDiskFaults, token);
+        await using Testbed testbed = await Testbed.StartAsync(logs, plan, token);
         if (!testbed.Links.IsIsolated)
         {
             log("not root: no network namespaces and no disks that fail; only processes are killed and frozen");
@@ -81,7 +84,7 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
             await File.WriteAllTextAsync(Path.Combine(logs, "volume.yaml"), await testbed.DescribeAsync(), CancellationToken.None);
         }
 
-        report.Count(guests, injector, watch, Stopwatch.GetElapsedTime(start));
+        report.Count(plan, guests, injector, watch, Stopwatch.GetElapsedTime(start));
         return report;
     }
 
@@ -91,9 +94,10 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         CancellationToken token)
     {
         report.Round = round;
-        IReadOnlyList<Fault> faults = FaultSchedule.Round(plan.Seed, round, testbed.Links.IsIsolated);
+        IReadOnlyList<Fault> faults = FaultSchedule.Round(plan, round, testbed.Links.IsIsolated);
+        string secondaries = string.Join(" and ", before.Secondaries);
         log(string.Create(CultureInfo.InvariantCulture,
-            $"round {round}, term {before.Term}, primary {before.Primary}, secondary {before.Secondary}: {string.Join("; ", faults)}"));
+            $"round {round}, term {before.Term}, primary {before.Primary}, secondary {secondaries}: {string.Join("; ", faults)}"));
         guests.Start(testbed, round);
         TimeSpan healed;
         try
@@ -150,12 +154,13 @@ internal sealed class ChaosRun(ChaosPlan plan, string logs, Action<string> log)
         await UntilAsync(testbed, () => guests.Writes >= wanted, "the guests' writes are answered", token);
     }
 
-    private static async Task<ObservedStatus> ProtectedAsync(Testbed testbed, CancellationToken token)
+    private async Task<ObservedStatus> ProtectedAsync(Testbed testbed, CancellationToken token)
     {
         ObservedStatus? record = null;
         await UntilAsync(
-            testbed, async () => (record = await testbed.ReadRecordAsync()) is { Phase: "Protected", SecondaryState: "InSync" },
-            "the volume is Protected", token);
+            testbed,
+            async () => (record = await testbed.ReadRecordAsync()) is { Phase: "Protected" } && record.CopiesInSync == plan.Replicas,
+            "the volume is Protected, with all its copies", token);
         return record!;
     }
 

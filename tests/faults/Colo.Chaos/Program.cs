@@ -8,15 +8,20 @@ Option<int> rounds = new("--rounds") { DefaultValueFactory = _ => 20, Descriptio
 Option<int?> seed = new("--seed") { Description = "Seed of the fault schedule (default: random)" };
 Option<int> first = new("--first-round") { DefaultValueFactory = _ => 0, Description = "Number of the first round" };
 Option<int> seconds = new("--seconds") { DefaultValueFactory = _ => 86_400, Description = "Start no round after this time" };
+Option<int> replicas = new("--replicas") { DefaultValueFactory = _ => 2, Description = "Number of the volume's copies" };
+replicas.AcceptOnlyFromAmong("2", "3");
 RootCommand command = new(
     "Injects random faults into agents, operator and API server, and checks every write. Network and disk faults need root.")
 {
-    rounds, seed, first, seconds,
+    rounds, seed, first, seconds, replicas,
 };
 command.SetAction(async (arguments, token) =>
 {
     int seeded = arguments.GetValue(seed) ?? Random.Shared.Next();
-    ChaosPlan plan = new(arguments.GetValue(rounds), seeded, arguments.GetValue(first), TimeSpan.FromSeconds(arguments.GetValue(seconds)));
+    ChaosPlan plan = new(arguments.GetValue(rounds), seeded, arguments.GetValue(first), TimeSpan.FromSeconds(arguments.GetValue(seconds)))
+    {
+        Replicas = arguments.GetValue(replicas),
+    };
     string logs = Path.Combine(
         Built.Repository, "artifacts", "chaos", string.Create(CultureInfo.InvariantCulture, $"{DateTime.UtcNow:HHmmss}-{seeded}"));
     Directory.CreateDirectory(logs);
@@ -52,7 +57,7 @@ command.SetAction(async (arguments, token) =>
     }
 
     Say(string.Create(CultureInfo.InvariantCulture, $"FAILED in round {report.Round} of seed {seeded}; logs: {logs}"));
-    Say(string.Create(CultureInfo.InvariantCulture, $"again: make chaos SEED={seeded} ROUNDS={report.Round + 1}"));
+    Say(string.Create(CultureInfo.InvariantCulture, $"again: make chaos SEED={seeded} ROUNDS={report.Round + 1} REPLICAS={plan.Replicas}"));
     return 1;
 });
 

@@ -39,7 +39,7 @@ internal sealed class Report
         switchoverRounds += hadSwitchover ? 1 : 0;
     }
 
-    public void Count(Guests guests, Injector injector, RecordWatch watch, TimeSpan time)
+    public void Count(ChaosPlan plan, Guests guests, Injector injector, RecordWatch watch, TimeSpan time)
     {
         Add("rounds", $"{Rounds} in {time.TotalMinutes:0.0} min");
         foreach ((FaultKind kind, int count) in injector.Counts.OrderBy(c => c.Key))
@@ -56,7 +56,7 @@ internal sealed class Report
         Add("longest silence of a round: median, worst", $"{Median(silences):0.0} s, {Worst(silences):0.0} s");
         Add("Protected after the last heal: median, worst", $"{Median(heals):0.0} s, {Worst(heals):0.0} s");
         Add("slots compared with the journal", $"{(long)Rounds * guests.Journal.Slots}");
-        Add("pairs of disks compared byte by byte", $"{Rounds}");
+        Add("pairs of disks compared byte by byte", $"{Rounds * (plan.Replicas - 1)}");
         Add("overlays checked by qemu-img", $"{OverlaysChecked}");
         Add("checks made", $"{Rounds} times each of {RoundChecks.Names.Count}");
     }

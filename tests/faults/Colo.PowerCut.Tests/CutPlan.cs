@@ -45,12 +45,12 @@ public sealed class CutPlan(RecordedRun run, Random random, int randomCuts, bool
         return new(SomeNode(), step, CutKind.Torn, random.Next());
     }
 
-    /// <summary>Cuts the node that made the sync, or either node for a sync of the record.</summary>
+    /// <summary>Cuts the node that made the sync, or any node for a sync of the record.</summary>
     private Cut At(FlushPoint point, CutKind kind)
     {
         covered.Add(point);
         return new(run.NodeOf(point.Path) ?? SomeNode(), point.Step, kind, random.Next());
     }
 
-    private string SomeNode() => random.Next(2) == 0 ? "a" : "b";
+    private string SomeNode() => run.Nodes[random.Next(run.Nodes.Count)];
 }

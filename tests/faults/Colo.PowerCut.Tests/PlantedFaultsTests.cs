@@ -71,6 +71,21 @@ public sealed class PlantedFaultsTests(PlantedFaultsTests.Recording recording) :
         fault.ShouldNotBeNull().ShouldContain(SilentDamage.Alarm);
     }
 
+    [Fact]
+    public async Task A_flush_that_does_not_reach_the_third_disk_is_found()
+    {
+        using TempDirectory directory = new(onTmpfs: true);
+        RecordedRun run = await PowerCutTests.RecordThreeCopiesAsync(directory.Path, seed: 1);
+        run.Files.ForgetSyncs((path, _) => path.EndsWith("/c/pool/cut/disk.raw", StringComparison.Ordinal), _ => false);
+        using Machine machine = new(run);
+        int beforeShutdown = run.Log.StepTimes.Count(time => time < run.Ended) - 1;
+
+        // This seed spares no node.
+        string? fault = await new RecoveryChecker(run, machine).ThreeCopiesFaultAsync(new("c", beforeShutdown, CutKind.NothingMore, 14));
+
+        fault.ShouldNotBeNull().ShouldContain("c must have every flushed write");
+    }
+
     private async Task<string> FirstFaultAsync(
         string node, CutKind kind, Func<string, bool>? content = null, Func<string, bool>? names = null)
     {

@@ -6,7 +6,7 @@ using Colo.Testing;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>Records the file changes of two agents, and cuts the power at and between their flushes.</summary>
+/// <summary>Records the file changes of two or three agents, and cuts the power at and between their flushes.</summary>
 [Collection("one recording at a time")]
 public sealed class PowerCutTests(ITestOutputHelper output)
 {
@@ -15,6 +15,9 @@ public sealed class PowerCutTests(ITestOutputHelper output)
 
     /// <summary>Default number of power cuts per recording. The run takes a minute, including the recordings.</summary>
     private const int UsualPoints = 60;
+
+    /// <summary>Each of these cuts starts three agents and two resyncs.</summary>
+    private const int UsualPointsOfThree = 6;
     private const string PointsVariable = "COLO_POWERCUT_POINTS";
 
     /// <summary>If not 0, every flush point is cut as well.</summary>
@@ -124,6 +127,47 @@ public sealed class PowerCutTests(ITestOutputHelper output)
             + $"{Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s; resyncs: {Counts(resyncs)}");
     }
 
+    [Fact, Trait("Sample", "ci"), Trait("Copies", "3")]
+    public async Task With_three_copies_each_copy_in_sync_has_what_was_flushed_and_all_disks_become_equal()
+    {
+        int points = Number(PointsVariable, UsualPointsOfThree);
+        int seed = Number(SeedVariable, Random.Shared.Next());
+        string root = new TempDirectory(onTmpfs: true).Path;
+        long start = Stopwatch.GetTimestamp();
+        RecordedRun run = await RecordThreeCopiesAsync(root, seed);
+        TimeSpan recording = Stopwatch.GetElapsedTime(start);
+        CutPlan plan = new(run, new Random(seed), points, IsEveryFlushPointAsked, step => run.TimeOf(step) >= run.Started);
+        Dictionary<string, int> recoveries;
+        int made = 0;
+        using (Machine machine = new(run))
+        {
+            RecoveryChecker checker = new(run, machine);
+            foreach (Cut cut in plan.Cuts())
+            {
+                (await checker.ThreeCopiesFaultAsync(cut)).ShouldBeNull($"seed {seed}, point {made}; the recording is kept in {root}");
+                made++;
+            }
+
+            recoveries = checker.Recoveries;
+        }
+
+        Directory.Delete(root, recursive: true);
+        output.WriteLine(string.Create(CultureInfo.InvariantCulture, $"""
+            three copies, seed {seed}: {run.Log.Calls.Count} calls recorded in {recording.TotalSeconds:F1} s,
+            {plan.FlushPoints} flush points, {plan.Covered} of them cut; {made} cuts in {Stopwatch.GetElapsedTime(start).TotalSeconds:F1} s:
+            {Counts(recoveries)}
+            """));
+    }
+
+    internal static async Task<RecordedRun> RecordThreeCopiesAsync(string root, int seed)
+    {
+        RecordedRun run = new(root, 6 * ExtentBytes) { Nodes = ["a", "b", "c"] };
+        await using TracedAgents agents = await TracedAgents.StartAsync(run);
+        await new ThreeCopiesWorkload(run, agents, seed).RunAsync();
+        run.Take(await agents.EndAsync([.. run.Nodes]));
+        return run;
+    }
+
     internal static async Task<RecordedRun> RecordAsync(
         string root, BufferMedium medium, RecoveryPoint recoveryPoint, int seed, bool hasLargeWrites = false)
     {
@@ -131,7 +175,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
         {
             CommitsBuffer = recoveryPoint == RecoveryPoint.LastCheckpoint, HasLargeWrites = hasLargeWrites,
         };
-        await using TracedPair pair = await TracedPair.StartAsync(root);
+        await using TracedAgents pair = await TracedAgents.StartAsync(run);
         await new PairWorkload(run, pair, medium, recoveryPoint, seed).RunAsync();
         run.Take(await pair.EndAsync("b"));
         return run;
@@ -140,7 +184,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     internal static async Task<RecordedRun> RecordOutageAsync(string root, int seed, bool overwrites = false)
     {
         RecordedRun run = new(root, 6 * ExtentBytes);
-        await using TracedPair pair = await TracedPair.StartAsync(root);
+        await using TracedAgents pair = await TracedAgents.StartAsync(run);
         await new PairWorkload(run, pair, BufferMedium.Memory, RecoveryPoint.LatestWrite, seed).RunOutageAsync(overwrites);
         run.Take(await pair.EndAsync());
         return run;

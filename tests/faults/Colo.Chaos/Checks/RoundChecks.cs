@@ -27,7 +27,7 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
     public static IReadOnlyList<string> Names { get; } =
     [
         "no acknowledged write lost, no torn or foreign slot", "reads show the newest acknowledged write", "one node answers in a term",
-        "terms never decrease", "both disks byte-equal", "qemu-img check of the overlays", "memory and descriptors bounded",
+        "terms never decrease", "all disks byte-equal", "qemu-img check of the overlays", "memory and descriptors bounded",
         "no process crashed", "no false alarm of the checksums",
     ];
 
@@ -44,10 +44,13 @@ internal sealed class RoundChecks(Testbed testbed, Guests guests)
         }
 
         // The agents' file locks would block qemu-img.
-        ToolResult compared = await Tool.RunAsync("cmp", testbed.DiskFile(record.Primary!), testbed.DiskFile(record.Secondary!));
-        if (compared.ExitCode != 0)
+        foreach (string secondary in record.Secondaries)
         {
-            found.Unsettled.Add($"the disks of {record.Primary} and {record.Secondary} differ: {compared.Output}{compared.Error}");
+            ToolResult compared = await Tool.RunAsync("cmp", testbed.DiskFile(record.Primary!), testbed.DiskFile(secondary));
+            if (compared.ExitCode != 0)
+            {
+                found.Unsettled.Add($"the disks of {record.Primary} and {secondary} differ: {compared.Output}{compared.Error}");
+            }
         }
 
         found.Unsettled.AddRange(await OverlaysAsync());

@@ -36,7 +36,9 @@ internal enum Role
 {
     Primary,
     Secondary,
-    Spare,
+
+    /// <summary>A spare node, or the other secondary of a volume with three copies.</summary>
+    Third,
 }
 
 /// <param name="Kind">The type of fault.</param>
@@ -62,16 +64,22 @@ internal static class FaultSchedule
     /// <summary>All later kinds need root.</summary>
     private const FaultKind LastWithoutRoot = FaultKind.Switchover;
 
-    public static IReadOnlyList<Fault> Round(int seed, int round, bool hasRoot)
+    public static IReadOnlyList<Fault> Round(ChaosPlan plan, int round, bool hasRoot)
     {
+        int seed = plan.Seed;
         Random random = new(HashCode(seed, round));
         int kinds = 1 + (int)(hasRoot ? FaultKind.SlowDisk : LastWithoutRoot);
         List<Fault> faults = [];
+
+        // With three copies, the faults of a round hit any one or two nodes.
+        Role? spared = plan.Replicas == 3 ? (Role)random.Next(3) : null;
+        Role[] targets = [.. Enum.GetValues<Role>().Where(role => role != spared)];
         for (int i = random.Next(1, MostFaultsPerRound + 1); i > 0; i--)
         {
             // The first fault cycles through the kinds, so that a short run covers many.
             FaultKind kind = faults.Count == 0 ? (FaultKind)((round + (seed & 0xff)) % kinds) : (FaultKind)random.Next(kinds);
-            Role role = random.Next(8) switch { < 4 => Role.Primary, < 7 => Role.Secondary, _ => Role.Spare };
+            Role role = plan.Replicas == 3 ? targets[random.Next(2)]
+                : random.Next(8) switch { < 4 => Role.Primary, < 7 => Role.Secondary, _ => Role.Third };
 
             // Half of them are shorter than every timeout, the others longer than any (3 s of heartbeats, 3 s of a peer).
             double seconds = random.Next(2) == 0 ? 0.2 + (2 * random.NextDouble()) : 5 + (4 * random.NextDouble());

@@ -47,9 +47,14 @@ internal sealed class Injector(Testbed testbed, Guests guests)
     private Task<Func<Task>> BeginAsync(Fault fault, ObservedStatus now)
     {
         string primary = now.Primary ?? Testbed.Nodes[0];
-        string secondary = now.Secondary ?? Testbed.Nodes.First(n => n != primary);
-        string spare = Testbed.Nodes.First(n => n != primary && n != secondary);
-        string node = fault.Role switch { Role.Primary => primary, Role.Secondary => secondary, _ => spare };
+        string secondary = now.Secondaries.FirstOrDefault() ?? Testbed.Nodes.First(n => n != primary);
+        string third = Testbed.Nodes.First(n => n != primary && n != secondary);
+        string node = fault.Role switch { Role.Primary => primary, Role.Secondary => secondary, _ => third };
+
+        // A fault that needs a secondary takes its target. If that is none, the duration chooses one.
+        secondary = now.Secondaries.Contains(node) ? node
+            : now.Secondaries.Count > 1 && fault.For.Milliseconds / 2 % 2 == 0 ? third
+            : secondary;
         string peer = node == primary ? secondary : primary;
         System.Net.IPAddress host = testbed.Links.Host, operatorAt = testbed.Links.AddressOf(Testbed.OperatorPlace);
 

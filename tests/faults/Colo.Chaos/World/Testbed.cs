@@ -25,9 +25,9 @@ internal sealed class Testbed : IAsyncDisposable
     private KubeApiServer? api;
     private SupervisedProcess? @operator;
 
-    private readonly bool disksFail;
+    private readonly ChaosPlan plan;
 
-    private Testbed(string logs, bool disksFail) => (this.logs, this.disksFail) = (logs, disksFail);
+    private Testbed(string logs, ChaosPlan plan) => (this.logs, this.plan) = (logs, plan);
 
     public static IReadOnlyList<string> Nodes => NodeNames;
 
@@ -45,9 +45,9 @@ internal sealed class Testbed : IAsyncDisposable
 
     public string Uid { get; private set; } = "";
 
-    public static async Task<Testbed> StartAsync(string logs, bool disksFail, CancellationToken token)
+    public static async Task<Testbed> StartAsync(string logs, ChaosPlan plan, CancellationToken token)
     {
-        Testbed testbed = new(logs, disksFail);
+        Testbed testbed = new(logs, plan);
         try
         {
             await testbed.BuildAsync(token);
@@ -155,7 +155,7 @@ internal sealed class Testbed : IAsyncDisposable
             token.ThrowIfCancellationRequested();
             await links.AddAsync(node);
             System.IO.Directory.CreateDirectory(Root(node));
-            disks[node] = await FaultyDisk.CreateAsync(Root(node), Links.Run, canFail: disksFail && links.IsIsolated);
+            disks[node] = await FaultyDisk.CreateAsync(Root(node), Links.Run, canFail: plan.HasDiskFaults && links.IsIsolated);
             await api.Admin.ApplyAsync($$"""
                 apiVersion: v1
                 kind: Node
@@ -179,7 +179,7 @@ internal sealed class Testbed : IAsyncDisposable
             apiVersion: colo.dev/v1alpha1
             kind: ReplicatedVolume
             metadata: {name: {{Volume}}, namespace: {{Namespace}}}
-            spec: {size: {{VolumeMebibytes}}Mi}
+            spec: {size: {{VolumeMebibytes}}Mi, replicas: {{plan.Replicas}} }
             """));
         Uid = (string)(await api.SendAsync(HttpMethod.Get, VolumePath)).Body["metadata"]!["uid"]!;
     }
@@ -216,14 +216,20 @@ internal sealed class Testbed : IAsyncDisposable
 /// <summary>The volume's record, as read from its status.</summary>
 /// <param name="Switchover">Time of the last request if it was a fulfilled switchover, or else null.</param>
 internal sealed record ObservedStatus(
-    long Term, string? Primary, string? Secondary, string? SecondaryState, string? Phase, string? Switchover)
+    long Term, string? Primary, IReadOnlyList<string> Secondaries, int CopiesInSync, string? Phase, string? Switchover)
 {
     public static ObservedStatus Parse(JsonNode volume)
     {
         JsonNode? status = volume["status"];
+        (string? Node, string? State)[] secondaries =
+        [
+            ((string?)status?["currentSecondary"], (string?)status?["secondaryState"]),
+            .. (status?["otherSecondaries"]?.AsArray() ?? []).Select(copy => ((string?)copy!["node"], (string?)copy["state"])),
+        ];
         return new(
-            (long?)status?["term"] ?? 0, (string?)status?["currentPrimary"], (string?)status?["currentSecondary"],
-            (string?)status?["secondaryState"], (string?)status?["phase"],
+            (long?)status?["term"] ?? 0, (string?)status?["currentPrimary"],
+            [.. secondaries.Where(copy => !string.IsNullOrEmpty(copy.Node)).Select(copy => copy.Node!)],
+            1 + secondaries.Count(copy => copy.State == "InSync"), (string?)status?["phase"],
             status?["lastRequest"] is { } request && (string?)request["verb"] == "switchover" && (string?)request["outcome"] == "Fulfilled"
                 ? (string?)request["time"] : null);
     }

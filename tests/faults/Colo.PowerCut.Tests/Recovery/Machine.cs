@@ -18,7 +18,7 @@ public sealed class Machine : IDisposable
         this.run = run;
         keptDisks = Path.Combine(run.Root, "keptDisks");
         Directory.CreateDirectory(keptDisks);
-        foreach (string node in new[] { "a", "b" })
+        foreach (string node in run.Nodes)
         {
             string disk = DiskOf(node);
             disks[disk] = Path.Combine(keptDisks, node);
@@ -26,7 +26,7 @@ public sealed class Machine : IDisposable
         }
     }
 
-    public string DiskOf(string node) => Path.Combine(run.Root, node, "pool", PairWorkload.Uid, "disk.raw");
+    public string DiskOf(string node) => Path.Combine(run.Root, node, "pool", RecordedRun.Uid, "disk.raw");
 
     /// <summary>Restores the pools and the record, and with <paramref name="withMemory"/> also tmpfs.</summary>
     public async Task RestoreAsync(
@@ -40,7 +40,7 @@ public sealed class Machine : IDisposable
             await PutAsync(image, path => IsBelow(path, pool) || (withMemory && IsBelow(path, memory)));
         }
 
-        await PutAsync(records, path => IsBelow(path, TracedPair.RecordsOf(run.Root)));
+        await PutAsync(records, path => IsBelow(path, TracedAgents.RecordsOf(run.Root)));
         PutNewestRecord(certain);
 
         // The simulated boot must begin after the last change of these files.
@@ -94,7 +94,7 @@ public sealed class Machine : IDisposable
     /// <summary>The test also wrote the record, outside the recording.</summary>
     private void PutNewestRecord(long certain)
     {
-        VolumeRecordFile file = new(TracedPair.RecordsOf(run.Root), PairWorkload.Uid);
+        VolumeRecordFile file = new(TracedAgents.RecordsOf(run.Root), RecordedRun.Uid);
         VolumeRecord? outside = run.Records.Where(r => r.Acknowledged <= certain).Select(r => r.Record).LastOrDefault();
         if (outside is not null && (file.Read()?.Revision ?? 0) < outside.Revision)
         {
@@ -105,13 +105,13 @@ public sealed class Machine : IDisposable
 
     private void Clear()
     {
-        foreach (string node in new[] { "a", "b" })
+        foreach (string node in run.Nodes)
         {
             Empty(Path.Combine(run.Root, node, "pool"));
             Empty(Path.Combine(run.Root, node, "mem"));
         }
 
-        Empty(TracedPair.RecordsOf(run.Root));
+        Empty(TracedAgents.RecordsOf(run.Root));
     }
 
     private static void Empty(string directory)

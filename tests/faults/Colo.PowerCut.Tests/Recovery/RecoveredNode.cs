@@ -6,27 +6,31 @@ using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Nbd.Client;
 using Colo.Testing;
+using Grpc.Net.Client;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
 
 namespace Colo.PowerCut.Tests;
 
-/// <summary>An in-process agent without a gRPC listener. It adopts a node's pool after a cut.</summary>
+/// <summary>An in-process agent. It adopts a node's pool after a cut.</summary>
 public sealed class RecoveredNode : IAsyncDisposable
 {
+    private static readonly TimeSpan PeerTimeout = TimeSpan.FromMilliseconds(1500);
+
     private readonly string root;
     private readonly string node;
     private readonly WebApplication app;
     private readonly ReplicaRegistry catalog;
     private readonly StringBuilder log = new();
+    private GrpcChannel? channel;
 
-    private RecoveredNode(string root, string node, TimeSpan peerTimeout)
+    private RecoveredNode(RecordedRun run, string node, TimeSpan peerTimeout)
     {
-        (this.root, this.node) = (root, node);
+        (this.root, this.node) = (run.Root, node);
         app = Build(
         [
-            .. TracedPair.Arguments(root, node, RunOf(root, node)),
+            .. TracedAgents.Arguments(run, node, RunOf(root, node)),
             "--peer-timeout", $"{(int)peerTimeout.TotalMilliseconds}ms",
             "--takeover-timeout", "0", // no other copy takes over here
         ]);
@@ -50,17 +54,29 @@ public sealed class RecoveredNode : IAsyncDisposable
 
     public ReplicaRegistry Calls => catalog;
 
+    /// <summary>Only after <see cref="ListenAsync"/>.</summary>
+    public Contracts.Agent.AgentClient Client => new(channel);
+
     public string ReplicationAddress => app.Services.GetRequiredService<BoundAddresses>().Replication;
 
-    /// <param name="root">Directory of the recording.</param>
-    /// <param name="node">"a" or "b".</param>
+    /// <param name="run">The recording.</param>
+    /// <param name="node">One of its nodes.</param>
     /// <param name="hasPeer">
     /// The other node starts too. The peer timeout is then longer, so that a busy machine does not look like a lost peer.
     /// </param>
-    public static async Task<RecoveredNode> StartAsync(string root, string node, bool hasPeer = false)
+    public static async Task<RecoveredNode> StartAsync(RecordedRun run, string node, bool hasPeer = false)
     {
-        RecoveredNode recovered = new(root, node, hasPeer ? TimeSpan.FromMilliseconds(1500) : TimeSpan.FromMilliseconds(100));
+        RecoveredNode recovered = new(run, node, hasPeer ? PeerTimeout : TimeSpan.FromMilliseconds(100));
         await recovered.catalog.StartAsync(CancellationToken.None);
+        return recovered;
+    }
+
+    /// <summary>Starts the whole agent, with its gRPC listener.</summary>
+    public static async Task<RecoveredNode> ListenAsync(RecordedRun run, string node)
+    {
+        RecoveredNode recovered = new(run, node, PeerTimeout);
+        await recovered.app.StartAsync();
+        recovered.channel = AgentUnderTest.OpenChannel(Path.Combine(RunOf(run.Root, node), "grpc.sock"));
         return recovered;
     }
 
@@ -99,14 +115,15 @@ public sealed class RecoveredNode : IAsyncDisposable
 
     public async ValueTask DisposeAsync()
     {
-        await catalog.StopAsync(CancellationToken.None);
+        channel?.Dispose();
+        await (channel is null ? catalog.StopAsync(CancellationToken.None) : app.StopAsync());
         await app.DisposeAsync();
     }
 
     private async Task<byte[]?> ReadAsync(string suffix, long sizeBytes)
     {
-        string socket = Path.Combine(RunOf(root, node), "s", PairWorkload.Uid + suffix + ".sock");
-        await using NbdClientDevice guest = await NbdClient.ConnectAsync($"nbd+unix:///{PairWorkload.Uid}?socket={socket}");
+        string socket = Path.Combine(RunOf(root, node), "s", RecordedRun.Uid + suffix + ".sock");
+        await using NbdClientDevice guest = await NbdClient.ConnectAsync($"nbd+unix:///{RecordedRun.Uid}?socket={socket}");
         byte[] disk = new byte[sizeBytes];
         return await guest.ReadAsync(0, disk) == Blocks.BlockStatus.Ok ? disk : null;
     }

@@ -36,7 +36,7 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
         await RestoreAsync(cut, ["b"]);
         string directory = medium == BufferMedium.Disk
             ? Path.Combine(Path.GetDirectoryName(machine.DiskOf("b"))!, "buffer")
-            : Path.Combine(run.Root, "b", "mem", "b", PairWorkload.Uid);
+            : Path.Combine(run.Root, "b", "mem", "b", RecordedRun.Uid);
         string state = Path.Combine(Path.GetDirectoryName(machine.DiskOf("b"))!, ReplicaFiles.StateFileName);
         string boot = File.Exists(state) ? new StoredReplicaFile(state).Read()!.BootId : "";
         Replication.EpochRecord record = new EpochStore(directory, machine.DiskOf("b"), run.SizeBytes, boot).Read();
@@ -68,7 +68,7 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
     private async Task<string?> RecoveryFaultAsync(Cut cut)
     {
         (long certain, long possible) = await RestoreAsync(cut, [cut.Node]);
-        await using RecoveredNode node = await RecoveredNode.StartAsync(run.Root, cut.Node);
+        await using RecoveredNode node = await RecoveredNode.StartAsync(run, cut.Node);
         if (node.Status is not { } status)
         {
             return run.Prepared[cut.Node] <= certain ? "its replica is gone" : null;
@@ -83,10 +83,10 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
     private async Task<string?> ResyncFaultAsync(Cut cut, ResyncMode resync)
     {
         (long certain, long possible) = await RestoreAsync(cut, ["a", "b"]);
-        await using RecoveredNode a = await RecoveredNode.StartAsync(run.Root, "a", hasPeer: true);
-        await using RecoveredNode b = await RecoveredNode.StartAsync(run.Root, "b", hasPeer: true);
+        await using RecoveredNode a = await RecoveredNode.StartAsync(run, "a", hasPeer: true);
+        await using RecoveredNode b = await RecoveredNode.StartAsync(run, "b", hasPeer: true);
         await a.WhenSettledAsync();
-        VolumeRef volume = new() { Uid = PairWorkload.Uid, Term = 1 };
+        VolumeRef volume = new() { Uid = RecordedRun.Uid, Term = 1 };
         await b.Calls.StartAsync(volume, null, resync, CancellationToken.None);
         await a.Calls.AttachSecondaryAsync(volume, new("b", b.ReplicationAddress, "", ""), resync, wait: true, CancellationToken.None);
         Match mode = Resynced().Match(a.Log);
@@ -106,11 +106,11 @@ public sealed partial class RecoveryChecker(RecordedRun run, Machine machine)
         Random random = new(cut.Seed);
         CrashImage image = Image(cut.Kind);
 
-        // Sometimes only one of the two nodes loses its unflushed data.
-        int spared = random.Next(nodes.Length == 1 ? 1 : 3) - 1;
+        // Sometimes only some of the nodes lose their unflushed data. Each bit spares one.
+        int spared = random.Next((1 << nodes.Length) - 1);
         Dictionary<string, CrashImage> images = nodes
             .Select((node, i) => (node, i))
-            .ToDictionary(n => n.node, n => n.i == spared ? Image(CutKind.EverythingMore) : image, StringComparer.Ordinal);
+            .ToDictionary(n => n.node, n => ((spared >> n.i) & 1) == 1 ? Image(CutKind.EverythingMore) : image, StringComparer.Ordinal);
 
         // The record is usually on another machine, but sometimes loses power too.
         CrashImage records = random.Next(4) == 0 ? image : Image(CutKind.ProcessDeath);

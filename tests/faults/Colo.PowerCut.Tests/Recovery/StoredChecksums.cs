@@ -26,7 +26,7 @@ internal sealed class StoredChecksums(string diskPath) : IChecksumFile, IChecksu
         }
 
         await using CheckedDisk disk = await CheckedDisk.OpenAsync(
-            RawFile.Open(diskPath, new() { ReadOnly = true }), new(this, this, TimeProvider.System, NullLogger.Instance, PairWorkload.Uid));
+            RawFile.Open(diskPath, new() { ReadOnly = true }), new(this, this, TimeProvider.System, NullLogger.Instance, RecordedRun.Uid));
         BlockStatus status = await disk.ReadAsync(0, new byte[disk.LengthBytes]);
         ChecksumReport report = disk.Report();
         return status == BlockStatus.Ok && report is { DamagedBytes: 0, RepairedBlocks: 0 } ? null : $"a false alarm: {status}, {report}";

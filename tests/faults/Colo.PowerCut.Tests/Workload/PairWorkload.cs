@@ -10,9 +10,9 @@ namespace Colo.PowerCut.Tests;
 /// The recorded workload. A guest writes between checkpoints until the primary is killed. Then the secondary is promoted, written and shut
 /// down.
 /// </summary>
-public sealed class PairWorkload(RecordedRun run, TracedPair pair, BufferMedium medium, RecoveryPoint recoveryPoint, int seed)
+public sealed class PairWorkload(RecordedRun run, TracedAgents pair, BufferMedium medium, RecoveryPoint recoveryPoint, int seed)
 {
-    public const string Uid = "cut";
+    private const string Uid = RecordedRun.Uid;
 
     private const int Rounds = 3;
     private const int ChangesARound = 24;

@@ -11,7 +11,12 @@ public sealed record WrittenRecord(long Acknowledged, VolumeRecord Record);
 /// <summary>The events of a recording. All times come from one clock.</summary>
 public sealed class RecordedRun(string root, long sizeBytes)
 {
+    public const string Uid = "cut";
+
     public string Root { get; } = root;
+
+    /// <summary>The first one begins as the primary.</summary>
+    public IReadOnlyList<string> Nodes { get; init; } = ["a", "b"];
 
     public long SizeBytes { get; } = sizeBytes;
 
@@ -26,6 +31,9 @@ public sealed class RecordedRun(string root, long sizeBytes)
 
     /// <summary>The time at which replication started.</summary>
     public long Started { get; set; } = long.MaxValue;
+
+    /// <summary>The time at which the guest had ended, with all three copies in sync.</summary>
+    public long Ended { get; set; } = long.MaxValue;
 
     /// <summary>The failover is to the last checkpoint.</summary>
     public bool CommitsBuffer { get; init; }
@@ -50,7 +58,7 @@ public sealed class RecordedRun(string root, long sizeBytes)
     public void Take(SystemCallLog log)
     {
         Log = log;
-        Files = new([Path.Combine(Root, "a"), Path.Combine(Root, "b"), TracedPair.RecordsOf(Root)]);
+        Files = new([.. Nodes.Select(node => Path.Combine(Root, node)), TracedAgents.RecordsOf(Root)]);
         Files.Apply(log);
     }
 
@@ -62,7 +70,7 @@ public sealed class RecordedRun(string root, long sizeBytes)
 
     /// <summary>Returns the node that owns the file, or null.</summary>
     public string? NodeOf(string path) =>
-        new[] { "a", "b" }.FirstOrDefault(node => path.StartsWith(Path.Combine(Root, node) + "/", StringComparison.Ordinal));
+        Nodes.FirstOrDefault(node => path.StartsWith(Path.Combine(Root, node) + "/", StringComparison.Ordinal));
 
     public long TimeOf(int step) => Log.StepTimes[step];
 }

@@ -5,10 +5,10 @@ using Grpc.Net.Client;
 namespace Colo.PowerCut.Tests;
 
 /// <summary>
-/// Two real agents under one strace, which records their file changes with all data. They get a fake boot ID, so that recovery sees a
+/// Real agents under one strace, which records their file changes with all data. They get a fake boot ID, so that recovery sees a
 /// reboot.
 /// </summary>
-public sealed class TracedPair : IAsyncDisposable
+public sealed class TracedAgents : IAsyncDisposable
 {
     private const string Calls =
         "openat,open,creat,write,writev,pwrite64,pwritev,pwritev2,ftruncate,truncate,fallocate,fsync,fdatasync,sync,syncfs,sync_file_range,"
@@ -16,14 +16,15 @@ public sealed class TracedPair : IAsyncDisposable
         + "copy_file_range,sendfile,splice,statx,"
         + "io_uring_setup";
 
+    private readonly RecordedRun run;
     private readonly string root;
     private readonly Dictionary<string, GrpcChannel> channels = new(StringComparer.Ordinal);
     private RunningTool? strace;
 
-    private TracedPair(string root)
+    private TracedAgents(RecordedRun run)
     {
-        this.root = root;
-        foreach (string node in new[] { "a", "b" })
+        (this.run, root) = (run, run.Root);
+        foreach (string node in run.Nodes)
         {
             channels[node] = AgentUnderTest.OpenChannel(Path.Combine(root, node, "grpc.sock"));
         }
@@ -33,9 +34,11 @@ public sealed class TracedPair : IAsyncDisposable
 
     public string TracePath => Path.Combine(root, "trace");
 
-    public Contracts.Agent.AgentClient A => new(channels["a"]);
+    public Contracts.Agent.AgentClient A => ClientOf("a");
 
-    public Contracts.Agent.AgentClient B => new(channels["b"]);
+    public Contracts.Agent.AgentClient B => ClientOf("b");
+
+    public Contracts.Agent.AgentClient ClientOf(string node) => new(channels[node]);
 
     public string PoolOf(string node) => Path.Combine(root, node, "pool");
 
@@ -46,35 +49,43 @@ public sealed class TracedPair : IAsyncDisposable
     public static string RecordsOf(string root) => Path.Combine(root, "records");
 
     /// <summary>The arguments of both the recorded and the recovering agents.</summary>
-    public static IReadOnlyList<string> Arguments(string root, string node, string run) =>
-        new AgentCommandLine(node, Path.Combine(root, node))
+    public static IReadOnlyList<string> Arguments(RecordedRun run, string node, string sockets) =>
+        new AgentCommandLine(node, Path.Combine(run.Root, node))
     {
-        SocketDirectory = Path.Combine(run, "s"),
-        GrpcAddress = "unix:" + Path.Combine(run, "grpc.sock"),
-    }.Arguments("--arbiter-directory", RecordsOf(root), "--retry-interval", "50ms");
+        SocketDirectory = Path.Combine(sockets, "s"),
+        GrpcAddress = "unix:" + Path.Combine(sockets, "grpc.sock"),
 
-    public static async Task<TracedPair> StartAsync(string root)
+        // With three copies, a recovered primary finds its peers at their former addresses.
+        ReplicationAddress = run.Nodes.Count > 2 ? "unix:" + Path.Combine(run.Root, node + ".sock") : "127.0.0.1:0",
+    }.Arguments("--arbiter-directory", RecordsOf(run.Root), "--retry-interval", "50ms");
+
+    public static async Task<TracedAgents> StartAsync(RecordedRun run)
     {
-        TracedPair pair = new(root);
+        TracedAgents agents = new(run);
         try
         {
-            await pair.StartAsync();
-            return pair;
+            await agents.StartAsync();
+            return agents;
         }
         catch
         {
-            await pair.DisposeAsync();
+            await agents.DisposeAsync();
             throw;
         }
     }
 
     public async Task KillAsync(string node) => await SignalAsync(node, "KILL");
 
-    /// <summary>Shuts the agent down and restarts it within the same recording.</summary>
-    public async Task RestartAsync(string node)
+    /// <summary>Ends the agent and restarts it within the same recording.</summary>
+    public async Task RestartAsync(string node, string signal = "TERM")
     {
-        await File.WriteAllTextAsync(Path.Combine(root, "again"), "");
-        await SignalAsync(node, "TERM");
+        await SignalAsync(node, signal);
+        await StartAgainAsync(node);
+    }
+
+    public async Task StartAgainAsync(string node)
+    {
+        await strace!.Process.StandardInput.WriteLineAsync(node);
         Contracts.Agent.AgentClient client = new(channels[node]);
         await Eventually.TrueAsync(() => AnswersAsync(client), $"agent {node} answers again");
     }
@@ -87,7 +98,8 @@ public sealed class TracedPair : IAsyncDisposable
             await SignalAsync(node, "TERM");
         }
 
-        await strace!.WaitAsync();
+        strace!.Process.StandardInput.Close();
+        await strace.WaitAsync();
         return StraceLog.Parse(File.ReadLines(TracePath));
     }
 
@@ -105,17 +117,22 @@ public sealed class TracedPair : IAsyncDisposable
     {
         // An installation creates these directories before the agent starts.
         Directory.CreateDirectory(Records);
-        Directory.CreateDirectory(PoolOf("a"));
-        Directory.CreateDirectory(PoolOf("b"));
+        foreach (string node in run.Nodes)
+        {
+            Directory.CreateDirectory(PoolOf(node));
+        }
+
         string boot = Path.Combine(root, "boot_id");
         await File.WriteAllTextAsync(boot, RecordedBoot + "\n");
-        string agents = string.Join(' ', new[] { "a", "b" }.Select(node =>
-            $"agent {node} {AgentCommandLine.Program} "
-            + string.Join(' ', Arguments(root, node, Path.Combine(root, node))) + " &"));
+        string agents = string.Join('\n', run.Nodes.Select(node =>
+            $"start_{node}() {{ life {node} {AgentCommandLine.Program} "
+            + string.Join(' ', Arguments(run, node, Path.Combine(root, node))) + $" & }}; start_{node}"));
+
+        // Each line of the standard input names an agent that starts again.
         string script = $$"""
             life() { echo $BASHPID >{{root}}/$1.pid; shift; exec "$@"; }
-            agent() { while true; do (life "$@") || break; rm {{root}}/again 2>/dev/null || break; done; }
             {{agents}}
+            while read -r node; do "start_$node"; done
             wait
             """;
         string launcher = Path.Combine(root, "agents.sh");
