@@ -11,6 +11,7 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
     BackupSpeed.Create(),
     FrequentBackups.Create(),
     BuildComparison.Create(),
+    ThreeCopies.Create(),
 };
 BenchCommand.AddTo(root);
 

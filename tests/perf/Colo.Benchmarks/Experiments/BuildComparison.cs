@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Globalization;
 using Colo.Benchmarks.Goals;
 using Colo.Benchmarks.Load;
 using Colo.Benchmarks.Report;
@@ -44,7 +43,7 @@ internal sealed class BuildComparison(string other, int seconds, int rounds, Can
 
     private async Task RunAsync(string[] parts)
     {
-        Console.WriteLine($"{"job",-22}{"this build",12}{"the other",12}  unit   ratio  range        goal");
+        Alternation.PrintHeader("this build", "the other");
         foreach (string part in parts)
         {
             await (part switch { "nbd" => NbdAsync(), "1t" => LargeAsync(), "pgbench" => DatabaseAsync(), _ => CrashAsync() });
@@ -161,27 +160,12 @@ internal sealed class BuildComparison(string other, int seconds, int rounds, Can
         });
 
     /// <param name="measure">Gets the index of the build, and the round.</param>
-    private async Task CompareAsync(string name, string unit, double goal, int count, Func<int, int, Task<double>> measure)
-    {
-        List<double>[] figures = [[], []];
-        for (int run = 0; run < 2 * count; run++)
+    private Task CompareAsync(string name, string unit, double goal, int count, Func<int, int, Task<double>> measure) =>
+        new Alternation(count, token).CompareAsync(name, unit, goal, (build, round) =>
         {
-            // Each round reverses the order. The previous run's writeback must not slow this one.
-            int round = run / 2, build = (run + round) % 2;
-            token.ThrowIfCancellationRequested();
-            (await Tool.RunAsync("sync")).EnsureSuccess();
             Built.ProgramsCheckout = builds[build];
-            figures[build].Add(await measure(build, round));
-        }
-
-        double[] ratios = [.. figures[0].Zip(figures[1], (own, theirs) => own / theirs)];
-        double ratio = Median.Of(ratios);
-        string verdict = (goal > 1 ? ratio <= goal : ratio >= goal) ? "met" : "missed";
-        Console.WriteLine(string.Create(
-            CultureInfo.InvariantCulture,
-            $"{name,-22}{Median.Of(figures[0]),12:N1}{Median.Of(figures[1]),12:N1}  {unit,-5}{ratio,7:F2}  "
-            + $"{ratios.Min():F2} - {ratios.Max():F2}  {goal:F2} {verdict}"));
-    }
+            return measure(build, round);
+        });
 
     private async Task WithStacksAsync<T>(
         Medium medium, long sizeBytes, Func<StackPlace, Task<T>> launch, Func<IReadOnlyList<T>, Workspace, Task> measure)

@@ -83,9 +83,9 @@ internal static class CrashRecovery
         workspace.Find(name).Single(path => path.Contains($"/{node}/", StringComparison.Ordinal));
 
     /// <summary>Returns the timestamp of the kill.</summary>
-    private static async Task<long> KillUnderLoadAsync(ColoTlsStack stack, string victim, int seconds, CancellationToken token)
+    public static async Task<long> KillUnderLoadAsync(ColoTlsStack stack, string victim, int seconds, CancellationToken token)
     {
-        FioExtent extent = new(seconds + FioExtent.BoundSeconds, GoalPlan.VolumeBytes) { HasNewOffsets = true };
+        FioExtent extent = new(seconds + FioExtent.BoundSeconds, stack.LengthBytes) { HasNewOffsets = true };
         await using RunningTool load = RunningTool.Start("fio", ["--thread", .. Fio.Arguments(stack, GoalJob.Random32, extent)]);
         await Task.Delay(TimeSpan.FromSeconds(seconds), token);
         await stack.CheckProtectedAsync();
@@ -98,7 +98,7 @@ internal static class CrashRecovery
     }
 
     /// <summary>A thread in a flush ends late, and until then the agent keeps its sockets and locks.</summary>
-    private static Task KillAsync(ColoTlsStack stack, string node)
+    public static Task KillAsync(ColoTlsStack stack, string node)
     {
         string process = $"/proc/{stack.Local.AgentPid(node)}/task";
         stack.Local.KillAgent(node);

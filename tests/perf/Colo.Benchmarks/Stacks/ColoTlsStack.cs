@@ -15,12 +15,15 @@ internal sealed class ColoTlsStack(string name, ColoLocal local, IReadOnlyDictio
 
     public NbdTarget Target { get; } = new(local.GuestSocket, local.GuestExport);
 
-    public IReadOnlyList<int> ServerPids => [local.AgentPid(local.Primary), local.AgentPid(local.Secondary)];
+    public IReadOnlyList<int> ServerPids => [local.AgentPid(local.Primary), .. local.Record.Secondaries.Select(copy => local.AgentPid(copy.Node))];
+
+    public required long LengthBytes { get; init; }
 
     public static async Task<ColoTlsStack> LaunchAsync(StackPlace place, string name, string spec = "")
     {
         Dictionary<string, string> addresses =
-            ((string[])["node-a", "node-b"]).ToDictionary(n => n, _ => $"127.0.0.1:{LoopbackPort.FindFree()}", StringComparer.Ordinal);
+            ((string[])["node-a", "node-b", "node-c"])
+                .ToDictionary(n => n, _ => $"127.0.0.1:{LoopbackPort.FindFree()}", StringComparer.Ordinal);
         MutualTls tls = await MutualTls.CreateAsync(place);
 
         // coloctl connects its agents by unix sockets. This script replaces those in their arguments.
@@ -36,7 +39,7 @@ internal sealed class ColoTlsStack(string name, ColoLocal local, IReadOnlyDictio
         try
         {
             await MutualTls.CheckRequiredAsync(addresses[local.Secondary]);
-            return new(name, local, addresses);
+            return new(name, local, addresses) { LengthBytes = place.LengthBytes };
         }
         catch
         {
@@ -52,7 +55,9 @@ internal sealed class ColoTlsStack(string name, ColoLocal local, IReadOnlyDictio
             is [{ SecondaryState: SecondaryState.InSync, Connected: true, Resync: null }];
     }
 
-    public async Task CheckProtectedAsync() => (await IsInSyncAsync(local.Primary)).ShouldBeTrue("the volume lost its secondary");
+    public async Task CheckProtectedAsync() =>
+        (await IsInSyncAsync(local.Primary) && local.Record.Secondaries.All(copy => copy.State == SecondaryState.InSync))
+            .ShouldBeTrue("the volume lost a secondary");
 
     /// <summary>The bytes that the open connections to the node's replication port have brought in.</summary>
     public async Task<long> ReceivedBytesAsync(string node)

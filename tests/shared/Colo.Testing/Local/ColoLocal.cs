@@ -1,16 +1,19 @@
 using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
+using Colo.Contracts;
 
 namespace Colo.Testing.Local;
 
-/// <summary>A volume with two real agents, set up and driven through `coloctl local`. Disposing it removes everything.</summary>
+/// <summary>A volume with real agents, set up and driven through `coloctl local`. Disposing it removes everything.</summary>
 public sealed class ColoLocal : IAsyncDisposable
 {
     public const string VolumeName = "disk";
 
     private readonly string directory;
     private readonly Dictionary<string, string> environment = new(StringComparer.Ordinal);
+
+    private string uid = "";
 
     private ColoLocal(string directory) => this.directory = directory;
 
@@ -30,6 +33,8 @@ public sealed class ColoLocal : IAsyncDisposable
 
     /// <summary>Contains the agents' gRPC sockets and the guest's link.</summary>
     public string RunDirectory => Path.GetDirectoryName(GuestSocket)!;
+
+    public VolumeRecord Record => new VolumeRecordFile(Path.Combine(directory, "record"), uid).Read()!;
 
     /// <param name="directory">Must not exist yet, or be empty.</param>
     /// <param name="sizeBytes">Size of the volume.</param>
@@ -74,6 +79,7 @@ public sealed class ColoLocal : IAsyncDisposable
     {
         using JsonDocument document = JsonDocument.Parse(await CtlAsync("status", "-o", "json"));
         JsonElement status = document.RootElement.GetProperty("status");
+        uid = document.RootElement.GetProperty("metadata").GetProperty("uid").GetString()!;
         JsonElement endpoint = status.GetProperty("endpoint");
         string uri = endpoint.GetProperty("uri").GetString()!;
         GuestExport = uri["nbd+unix:///".Length..uri.IndexOf('?', StringComparison.Ordinal)];
