@@ -36,8 +36,20 @@ public static class ConditionReason
     /// <summary>Ready or Protected is not True. An agent renews its Lease, but the operator cannot connect to it.</summary>
     public const string AgentUnreachable = "AgentUnreachable";
 
-    /// <summary>Protected is True. Both copies hold every acknowledged write.</summary>
+    /// <summary>Protected or FullyReplicated is True. Enough copies hold every acknowledged write.</summary>
     public const string InSync = "InSync";
+
+    /// <summary>FullyReplicated is False. A copy is unreachable, faulted or rejected, or its pool fails.</summary>
+    public const string CopyUnavailable = "CopyUnavailable";
+
+    /// <summary>FullyReplicated is False. A copy is being created, or catches up.</summary>
+    public const string Syncing = "Syncing";
+
+    /// <summary>FullyReplicated is False. No further node fits, and the message gives the reason for each.</summary>
+    public const string NoPlacement = "NoPlacement";
+
+    /// <summary>FullyReplicated is False. A third copy needs the agents of this release on the nodes of all copies.</summary>
+    public const string AgentOutdated = "AgentOutdated";
 
     /// <summary>Degraded is False.</summary>
     public const string AsExpected = "AsExpected";

@@ -14,8 +14,9 @@ public sealed record ReplicatedVolumeSpec
 
     /// <summary>
     /// Number of copies. You can change it while the disk is in use. With 1, the volume cannot fail over, and is lost with its node's disk.
+    /// With 3, it still has two copies after the loss of a node.
     /// </summary>
-    [Bounds(Min = "1", Max = "2")]
+    [Bounds(Min = "1", Max = "3")]
     public int Replicas { get; init; } = 2;
 
     /// <summary>How your own VM management uses the disk. A ProtectedVirtualMachine needs HighAvailability.</summary>

@@ -51,9 +51,13 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>State of the secondary.</summary>
     public SecondaryState SecondaryState { get; init; } = SecondaryState.None;
 
+    /// <summary>Number of copies that hold every acknowledged write, including the primary.</summary>
+    public int CopiesInSync { get; init; }
+
     /// <summary>
-    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, nextSecondary, secondaryState, initialized,
-    /// consumers, minSizeBytes and the fields whose names start with "record". It increases with each change of the record.
+    /// Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, otherSecondaries, nextSecondary,
+    /// secondaryState, initialized, consumers, minSizeBytes and the fields whose names start with "record". It increases with each change
+    /// of the record.
     /// </summary>
     public long? RecordRevision { get; init; }
 
@@ -120,8 +124,8 @@ public sealed record ReplicatedVolumeStatus
     public IReadOnlyList<VolumeError> Errors { get; init; } = [];
 
     /// <summary>
-    /// The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged, MountDead,
-    /// SnapshotsProtected and ControlPlaneSurvives.
+    /// The conditions Ready, Protected, FullyReplicated, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged,
+    /// MountDead, SnapshotsProtected and ControlPlaneSurvives.
     /// </summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
@@ -146,10 +150,10 @@ public enum VolumePhase
     /// <summary>The secondary is catching up.</summary>
     Syncing,
 
-    /// <summary>Both copies are in sync.</summary>
+    /// <summary>A secondary is in sync, so the volume can fail over.</summary>
     Protected,
 
-    /// <summary>A copy is unavailable or behind.</summary>
+    /// <summary>The volume cannot fail over, because a copy is unavailable or behind.</summary>
     Degraded,
 
     /// <summary>The primary is changing.</summary>
@@ -381,8 +385,11 @@ public static class ConditionType
     /// <summary>True if the primary serves reads and writes.</summary>
     public const string Ready = "Ready";
 
-    /// <summary>True if both copies hold every acknowledged write.</summary>
+    /// <summary>True if the primary and a secondary hold every acknowledged write, so the volume can fail over.</summary>
     public const string Protected = "Protected";
+
+    /// <summary>False while fewer than <c>spec.replicas</c> copies are in sync and available. The message names the cause.</summary>
+    public const string FullyReplicated = "FullyReplicated";
 
     /// <summary>True in the phases Degraded and Faulted.</summary>
     public const string Degraded = "Degraded";

@@ -86,10 +86,10 @@ public static partial class VolumeRules
                 + Cel.IfDuration("self.checkpoint.interval", "duration(self.checkpoint.interval) > duration('0s')"),
             "must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint",
             s => s.Mode == VolumeMode.HighAvailability || s.Checkpoint.Interval is not { } interval || interval > default(Duration)),
-        new("replicas", "self.replicas != 1 || (self.mode == 'HighAvailability' && !has(self.checkpoint.interval)"
+        new("replicas", "!(self.replicas in [1, 3]) || (self.mode == 'HighAvailability' && !has(self.checkpoint.interval)"
             + " && (!has(self.failover.recoveryPoint) || self.failover.recoveryPoint == 'LatestWrite'))",
-            "must be 2 with checkpoints or a mode other than HighAvailability, because the secondary holds the checkpoint",
-            s => s.Replicas != 1 || s is { Mode: VolumeMode.HighAvailability, EffectiveCheckpointInterval: null }),
+            "must be 2 with checkpoints or a mode other than HighAvailability, because exactly one secondary holds the checkpoint",
+            s => s.Replicas is not (1 or 3) || s is { Mode: VolumeMode.HighAvailability, EffectiveCheckpointInterval: null }),
         .. OfSource,
     ];
 
