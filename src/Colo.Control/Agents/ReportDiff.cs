@@ -32,9 +32,14 @@ internal static class ReportDiff
         rest.Fill?.DoneBytes = 0;
         rest.SavedBlocks = report.SavedBlocks is { } saved ? new() { Blocks = Math.Sign(saved.Blocks) } : null;
         rest.Checksums?.CoveredBytes = report.Checksums.CoveredPercentOf(report.SizeBytes) / 100;
-        if ((rest.Resync ?? rest.Move?.Progress) is { } resync)
+        foreach (ResyncReport resync in rest.Peers.Select(peer => peer.Resync).Append(rest.Resync).OfType<ResyncReport>())
         {
             (resync.DoneBytes, resync.TotalBytes, resync.BytesPerSecond) = (0, 0, 0);
+        }
+
+        foreach (PeerReport peer in rest.Peers)
+        {
+            peer.ClearBytesOutOfSync();
         }
 
         if (rest.Verify is { } verify)

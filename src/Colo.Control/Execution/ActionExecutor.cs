@@ -39,9 +39,9 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
                 VolumeAction.StartSecondary start => await StartSecondaryAsync(start, token),
                 VolumeAction.StartPrimary start => await StartPrimaryAsync(start, seen, token),
                 VolumeAction.AttachSecondary attach => await AttachAsync(attach, seen, token),
-                VolumeAction.DetachSecondary(var node, var term) => await DoneAsync(
-                    Client(node).DetachSecondaryAsync(new() { Volume = Ref(term) }, Options(token)), $"{node} detached its secondary"),
-                VolumeAction.MoveSecondary move => await MoveAsync(move, seen, token),
+                VolumeAction.DetachSecondary(var node, var term, var peer) => await DoneAsync(
+                    Client(node).DetachSecondaryAsync(new() { Volume = Ref(term), Node = peer }, Options(token)),
+                    $"{node} detached {(peer.Length > 0 ? peer : "its secondary")}"),
 
                 // Prepare with the current term only updates the settings and the size of an open replica.
                 VolumeAction.ApplySettings(var node, var term) => await DoneAsync(
@@ -164,18 +164,6 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private static ResyncMode ModeOf(bool isFull) => isFull ? ResyncMode.Full : ResyncMode.Unspecified;
 
-    private async Task<ActionOutcome> MoveAsync(VolumeAction.MoveSecondary action, VolumeObservation seen, CancellationToken token)
-    {
-        Peer peer = await PeerAsync(action.PeerNode, seen, token);
-        await Client(action.Node).MoveSecondaryAsync(new() { Volume = Ref(action.Term), Step = action.Step, Peer = peer }, Options(token));
-        return ActionOutcome.Success(action.Step switch
-        {
-            MoveStep.Copy => $"{action.Node} copies its disk to {peer.Node}",
-            MoveStep.Bind => $"{peer.Node} has every write",
-            _ => $"{action.Node} replicates only to {peer.Node}",
-        });
-    }
-
     private async Task<ActionOutcome> UpdatePeerAsync(VolumeAction.UpdatePeer action, VolumeObservation seen, CancellationToken token)
     {
         PrepareRequest request = NewPrepare(action.Term, Role.Primary);
@@ -196,8 +184,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> VerifyAsync(VolumeAction.Verify action, VolumeObservation seen, CancellationToken token)
     {
         VerifyRequest request = new() { Volume = Ref(action.Term), Id = action.Id, MaxBytesPerSecond = Spec.Verify.MaxBytesPerSecond };
-        request.First.AddRange(new[] { action.Node, seen.Record?.Secondary ?? "" }
-            .SelectMany(node => seen.StatusOf(node)?.Checksums?.Damaged ?? []));
+        request.First.AddRange(seen.SecondaryReports.Prepend(seen.StatusOf(action.Node)).SelectMany(copy => copy?.Checksums?.Damaged ?? []));
         await Client(action.Node).VerifyAsync(request, Options(token));
         return ActionOutcome.Success(
             VerifyId.ChoiceOf(action.Id) is null ? $"{action.Node} verifies the volume" : $"{action.Node} applies the choice");
@@ -252,6 +239,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private async Task<ActionOutcome> PromoteAsync(VolumeAction.Promote action, VolumeObservation seen, CancellationToken token)
     {
+        // A third copy that answers is resynced at once, which a deferral would only delay.
+        ObservedReplica[] others = [.. seen.Replicas.Where(copy => copy.Node != action.Node && seen.Record?.Names(copy.Node) == true)];
         StopRequest request = new()
         {
             Volume = Ref(action.Term),
@@ -260,7 +249,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             WaitForSecondary = action.WaitForSecondary,
             ExpectsEveryWrite = seen.StatusOf(action.Node) is { MayMissWrites: false },
             MaxUncheckpointedSeconds = MaxUncheckpointedSeconds(seen.StatusOf(action.Node)),
-            DefersStale = seen.Replicas.Any(other => other.StoppedGracefully && seen.Record?.Names(other.Node) == true),
+            DefersStale = others.Any(other => other.StoppedGracefully) && !others.Any(other => other.Answers),
         };
         await Client(action.Node).StopAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} serves as primary of term {action.Term} ({action.RecoveryPoint})");
@@ -281,7 +270,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> DeleteAsync(VolumeAction.DeleteReplica action, VolumeObservation seen, CancellationToken token)
     {
         // A former copy loses its snapshots first. The secondary keeps them, and a user may have it rebuilt before they are fetched.
-        if (action.Record is { } record && action.Node == record.Secondary
+        if (action.Record is { } record && record.ReplicatesTo(action.Node)
             && seen.Replicas.Any(copy => copy.Node == action.Node && copy.HasSnapshots)
             && (await KeptSnapshotsAsync(action.Node, token))
                 .Except(await KeptSnapshotsAsync(record.Primary, token), StringComparer.Ordinal).Any())

@@ -76,6 +76,7 @@ internal static class ActionRules
     private static void CheckPrimaryCall(
         VolumeInput input, VolumeRecord record, VolumeAction.PrimaryCall call, IEnumerable<VolumeAction> earlier)
     {
+        bool isOutdated = input.Observed(call.Node).IsAgentOutdated;
         switch (call)
         {
             case VolumeAction.PreparePrimary prepare:
@@ -83,17 +84,17 @@ internal static class ActionRules
                 break;
             case VolumeAction.StartPrimary or VolumeAction.AttachSecondary:
                 string peer = (call as VolumeAction.StartPrimary)?.SecondaryNode ?? ((VolumeAction.AttachSecondary)call).SecondaryNode;
-                Assert(peer == record.Secondary, "a primary attaches only the recorded secondary");
+                bool mayBeFurther = record.SecondaryState == SecondaryState.InSync && record.ReplicatesTo(peer);
+                Assert(peer == record.Secondary || mayBeFurther, "a primary attaches only a recorded secondary, and the first one first");
+                Assert(!mayBeFurther || record.IsInSync(peer) || !isOutdated, "an outdated agent gets no further peer");
                 break;
-            case VolumeAction.MoveSecondary move:
-                Assert(
-                    move.PeerNode == (move.Step == MoveStep.End ? record.Secondary : record.NextSecondary),
-                    "a move copies to the recorded target, and ends with the recorded secondary");
+            case VolumeAction.DetachSecondary detach:
+                Assert(detach.SecondaryNode.Length == 0 || !isOutdated, "an outdated agent cannot detach one secondary of several");
                 break;
             case VolumeAction.HoldWrites:
                 Assert(record.SecondaryState == SecondaryState.InSync, "a primary stops serving only for a secondary in sync");
                 Assert(
-                    earlier.Any(action => action is VolumeAction.CheckCandidate check && check.Node == record.Secondary),
+                    earlier.Any(action => action is VolumeAction.CheckCandidate check && record.IsInSync(check.Node)),
                     "a primary stops serving only after its successor has proved that it can serve");
                 break;
             case VolumeAction.Promote { WaitForSecondary: true } promote:
@@ -122,9 +123,8 @@ internal static class ActionRules
         Assert(
             record?.ReplicatesTo(prepare.Node) == true && (record.Term, record.Primary) == (prepare.Term, prepare.PrimaryNode),
             "a node becomes a secondary only in the term and for the primary that the record names");
-        bool isInSync = prepare.Node == record.Secondary && record.SecondaryState == SecondaryState.InSync;
         Assert(
-            !isInSync || prepare.MustExist || input.Replica(prepare.Node) is { State: not ReplicaState.Absent },
+            !record.IsInSync(prepare.Node) || prepare.MustExist || input.Replica(prepare.Node) is { State: not ReplicaState.Absent },
             "a secondary in sync is never created empty");
     }
 
@@ -132,12 +132,12 @@ internal static class ActionRules
     {
         (ObservedReplica? primary, ObservedReplica? copy) = (input.Replica(record.Primary), input.Replica(delete.Node));
         Assert(delete.Node != record.Primary, "the primary's copy is deleted only with its volume");
-        Assert(delete.Node != record.Secondary || record.SecondaryState != SecondaryState.InSync, "a secondary in sync is never deleted");
+        Assert(!record.IsInSync(delete.Node), "a secondary in sync is never deleted");
         Assert(primary is { Serves: true } && primary.IsPrimaryOf(record.Term), "a copy is deleted only while the primary serves");
         if (copy is not null && !FillRecovery.IsAbandoned(record, copy))
         {
             Assert(delete.MayHaveOwnWrites || Rebuild.Descends(primary, copy), "a copy with writes that the primary lacks is set aside");
-            Assert(delete.Node == record.Secondary || !copy.HasSnapshots, "a former copy is deleted only when it has no snapshot left");
+            Assert(record.ReplicatesTo(delete.Node) || !copy.HasSnapshots, "a former copy is deleted only when it has no snapshot left");
         }
     }
 

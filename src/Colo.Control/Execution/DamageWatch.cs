@@ -14,17 +14,18 @@ internal sealed class DamageWatch(TimeProvider time)
     private long? since;
     private (string Damage, string? FormerVerify)? requested;
 
-    public DamageState Update(VolumeStatus? primary, VolumeStatus? secondary, VerifyStatus? verify)
+    /// <param name="secondaries">Those that report.</param>
+    public DamageState Update(VolumeStatus? primary, IReadOnlyList<VolumeStatus> secondaries, VerifyStatus? verify)
     {
-        (string ofPrimary, string ofSecondary) = (Describe(primary), Describe(secondary));
-        string revised = $"{Unverified(primary, verify)}{Unverified(secondary, verify)}";
-        if (primary is null || secondary is null || (ofPrimary == ofSecondary && revised.Length == 0))
+        VolumeStatus?[] copies = [primary, .. secondaries.OrderBy(Describe, StringComparer.Ordinal)];
+        string revised = string.Concat(copies.Select(copy => Unverified(copy, verify)).Order());
+        if (primary is null || secondaries.Count == 0 || (secondaries.All(copy => Describe(copy) == Describe(primary)) && revised.Length == 0))
         {
             (since, requested) = (null, null);
             return DamageState.None;
         }
 
-        string damage = $"{ofPrimary}/{ofSecondary}/{revised}";
+        string damage = $"{string.Join('/', copies.Select(Describe))}/{revised}";
         since ??= time.GetTimestamp();
         if (verify is { State: VerifyState.Running } || time.GetElapsedTime(since.Value) < Patience)
         {

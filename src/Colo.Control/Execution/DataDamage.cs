@@ -77,10 +77,12 @@ public static class DataDamage
     /// <summary>A former replica does not count, because nothing reads it.</summary>
     private static VolumeCondition ConditionOf(ReplicatedVolumeStatus status)
     {
-        string[] nodes = [status.CurrentPrimary, status.CurrentSecondary];
+        SecondaryCopy[] secondaries = [new(status.CurrentSecondary, status.SecondaryState), .. status.OtherSecondaries ?? []];
+        string[] nodes = [status.CurrentPrimary, .. secondaries.Select(copy => copy.Node)];
         ChecksumStatus[] copies = [.. nodes.Select(node => ChecksumsOn(node, status) ?? new())];
         bool isInSync = status.SecondaryState == SecondaryState.InSync;
-        DamagedRange[] lost = isInSync ? Overlap(copies[0], copies[1]) : [.. copies[0].Damaged ?? []];
+        DamagedRange[] lost = copies.Skip(1).Where((_, index) => secondaries[index].State == SecondaryState.InSync)
+            .Aggregate((DamagedRange[])[.. copies[0].Damaged ?? []], Overlap);
         if (lost.Length > 0)
         {
             string resync = !isInSync && status.CurrentSecondary.Length > 0
@@ -104,9 +106,9 @@ public static class DataDamage
                 $"blocks are damaged: {string.Join(", ", damaged)}. The other copy repairs them, at the latest in the next verify");
     }
 
-    private static DamagedRange[] Overlap(ChecksumStatus left, ChecksumStatus right) =>
+    private static DamagedRange[] Overlap(DamagedRange[] left, ChecksumStatus right) =>
     [
-        .. from one in left.Damaged ?? []
+        .. from one in left
            from other in right.Damaged ?? []
            let start = Math.Max(one.OffsetBytes, other.OffsetBytes)
            let end = Math.Min(one.OffsetBytes + one.LengthBytes, other.OffsetBytes + other.LengthBytes)

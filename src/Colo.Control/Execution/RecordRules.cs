@@ -80,7 +80,7 @@ internal static class RecordRules
         Assert(next.Initialized || !former.Initialized || former.AwaitsFirstFill, "a disk that a guest may have used stays initialized");
         if (next.Primary == former.Primary)
         {
-            CheckSecondary(input, plan, former, next);
+            CheckSecondaries(input, former, next);
             CheckFill(input, plan, former.Fill, next.Fill);
             Assert(KeepsHistory(former, next), "the generation and the rollback term stay with the primary, and so do its consumers");
         }
@@ -96,7 +96,6 @@ internal static class RecordRules
 
     private static void CheckTakeover(VolumeInput input, VolumePlan plan, VolumeRecord former, VolumeRecord next)
     {
-        Assert(next.NextSecondary.Length == 0, "a takeover ends the move of the secondary");
         if (former.AwaitsFirstFill && next is { MayHoldData: false, Secondary.Length: 0 })
         {
             Assert(next.Fill is { State: FillState.Pending, Bytes: 0 }, "a fill that moves to an empty disk starts at its beginning");
@@ -105,13 +104,16 @@ internal static class RecordRules
 
         bool isForced = IsForced(plan);
         Assert(
-            isForced || (next.Primary == former.Secondary && former.SecondaryState == SecondaryState.InSync),
-            "only the secondary in sync takes over, unless a user accepts the loss");
+            isForced || former.IsInSync(next.Primary),
+            "only a secondary in sync takes over, unless a user accepts the loss");
         Assert(
             plan.Actions.TakeWhile(action => action is not VolumeAction.ReplaceRecord)
                 .Any(action => action is VolumeAction.CheckCandidate check && (check.Node, check.Term) == (next.Primary, next.Term)),
             "a candidate proves that it can serve before the record names it");
-        Assert(next.Secondary == former.Primary, "the former primary stays in the record as the secondary");
+        Assert(next.ReplicatesTo(former.Primary), "the former primary stays in the record as a secondary");
+        Assert(
+            next.Candidates.All(node => node == former.Primary || (former.IsInSync(node) && !isForced)),
+            "a takeover calls no further copy InSync");
         if (isForced || plan.Actions.Any(action => action is VolumeAction.Promote { RecoveryPoint: RecoveryPoint.LastCheckpoint }))
         {
             Assert(next.RollbackTerm == next.Term, "a takeover that may discard writes records its term as a rollback");
@@ -128,34 +130,31 @@ internal static class RecordRules
         }
     }
 
-    private static void CheckSecondary(VolumeInput input, VolumePlan plan, VolumeRecord former, VolumeRecord next)
+    private static void CheckSecondaries(VolumeInput input, VolumeRecord former, VolumeRecord next)
     {
         ObservedReplica? primary = input.Replica(former.Primary);
-        bool isInSync = next.SecondaryState == SecondaryState.InSync, wasInSync = former.SecondaryState == SecondaryState.InSync;
-        if (next.Secondary == former.Secondary)
-        {
-            // The exception returns to a former primary whose successor was never promoted, and so has acknowledged no write.
-            Assert(
-                !isInSync || wasInSync || (primary?.IsSecondaryOf(former.Term - 1) == true && input.Intent.Failover is not null),
-                "only a primary writes InSync");
-        }
-        else if (isInSync)
-        {
-            Assert(wasInSync && next.Secondary == former.NextSecondary, "only the target of a move inherits InSync");
-            Assert(
-                plan.Actions.TakeWhile(action => action is not VolumeAction.ReplaceRecord).LastOrDefault()
-                    is VolumeAction.MoveSecondary { Step: MoveStep.Bind } bind && bind.PeerNode == next.Secondary,
-                "the primary confirms that the target of a move has every write, right before the record names it");
-        }
-        else if (former.MayHoldData)
+
+        // The exception returns to a former primary whose successor was never promoted, and so has acknowledged no write.
+        bool mayReturn = primary?.IsSecondaryOf(former.Term - 1) == true && input.Intent.Failover is not null;
+        Assert(next.Candidates.All(node => former.IsInSync(node) || (mayReturn && node == former.Secondary)), "only a primary writes InSync");
+        Assert(
+            next.Secondaries.All(copy => former.ReplicatesTo(copy.Node) || copy.State == SecondaryState.Syncing),
+            "a new secondary is Syncing");
+        foreach (SecondaryCopy removed in former.Secondaries.Where(copy => former.MayHoldData && !next.ReplicatesTo(copy.Node)))
         {
             Assert(primary is { Serves: true } && primary.IsPrimaryOf(former.Term), "a secondary leaves only while the primary serves");
-            Assert(!Replacement.IsAttached(primary), "the primary detaches a secondary before the record drops it");
+            Assert(
+                next.SecondaryState == SecondaryState.InSync || !Replacement.IsAttached(former, primary, removed.Node),
+                "the primary detaches its only peer before the record drops it");
+            Assert(
+                removed.State != SecondaryState.InSync || next.Candidates.Count >= Math.Max(input.Spec.Replicas - 1, 1),
+                "a secondary in sync leaves only if the volume keeps all that it wants");
         }
 
         Assert(
-            next.NextSecondary == former.NextSecondary || next.NextSecondary.Length == 0 || (isInSync && !next.Names(next.NextSecondary)),
-            "a move begins with a secondary in sync, and goes to a third node");
+            next.NextSecondary == former.NextSecondary || next.NextSecondary.Length == 0
+                || (next.SecondaryState == SecondaryState.InSync && next.ReplicatesTo(next.NextSecondary) && !former.Names(next.NextSecondary)),
+            "a move begins with a secondary in sync, and goes to a new node");
     }
 
     private static void CheckFill(VolumeInput input, VolumePlan plan, VolumeFill? former, VolumeFill? next)

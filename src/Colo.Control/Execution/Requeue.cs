@@ -28,8 +28,10 @@ internal static class Requeue
         }
 
         // A move that waits for a node with room is not notified of one.
-        bool waitsForRoom = plan.Unapplied?.Reason == UnappliedSpec.NoPlacement;
-        bool copies = plan.Fill is not null || input.Use.CloneName is not null || input.Record is { NextSecondary.Length: > 0 };
+        bool waitsForRoom = plan.Unapplied?.Reason == UnappliedSpec.NoPlacement || plan.Shortfall is not null;
+        bool copies = plan.Fill is not null || input.Use.CloneName is not null
+            || input.Record?.Secondaries.Count >= Math.Max(input.Spec.Replicas, 2)
+            || input.Record?.OtherSecondaries.Any(copy => copy.State != SecondaryState.InSync) == true;
         bool followsSoon = input.WantsSingleCopy && input.Stalls.ConsumerWithoutCopy < FollowConsumer.Delay;
         delay = (copies || waitsForRoom || followsSoon) && delay > Progress ? Progress : delay;
         delay = plan.Consumers.PodsToWatch.Count > 0 && delay > SilentConsumer ? SilentConsumer : delay;

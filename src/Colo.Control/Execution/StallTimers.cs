@@ -19,8 +19,8 @@ internal sealed class StallTimers(TimeProvider time)
 
     private enum Stall
     {
-        Lost, Held, Attached, Unfilled, Unreachable, PrimaryUnreachable, DiskSilent, BothDisksSilent, ConsumerAway, Follow, Pair,
-        NextUnreachable, ConsumerWithoutCopy,
+        Lost, Held, Attached, Unfilled, PrimaryUnreachable, DiskSilent, BothDisksSilent, ConsumerAway, Follow, Pair,
+        ConsumerWithoutCopy,
     }
 
     /// <param name="record">Null if it is unreadable or in doubt.</param>
@@ -28,7 +28,6 @@ internal sealed class StallTimers(TimeProvider time)
     {
         ObservedReplica? primary = replicas.FirstOrDefault(r => r.Node == record?.Primary);
         ObservedReplica? secondary = replicas.FirstOrDefault(r => r.Node == record?.Secondary);
-        ObservedReplica? next = replicas.FirstOrDefault(r => r.Node == record?.NextSecondary);
         bool isInSync = record is { SecondaryState: SecondaryState.InSync };
         bool isSteady =
             timer.Measure(Stall.Attached, primary is { Connected: true, PeerNode: not null }, primary?.PeerNode) >= SteadyResync;
@@ -42,7 +41,7 @@ internal sealed class StallTimers(TimeProvider time)
         }
 
         VolumeConsumer? only = record?.Consumers is [var consumer] ? consumer : null;
-        bool isOnSecondary = isInSync && secondary is { Answers: true } && only?.Node == secondary.Node;
+        bool isOnSecondary = only is not null && record!.IsInSync(only.Node) && replicas.Any(r => r.Node == only.Node && r.Answers);
         bool awaitsDisk =
             primary is { IsDiskSilent: true } || (Equals(timer.Subject(Stall.DiskSilent), primary?.Node) && IsImpaired(primary));
         bool isAwaited = awaitsDisk || (timer.Subject(Stall.Held) is not null && primary is { Suspended: true });
@@ -50,12 +49,10 @@ internal sealed class StallTimers(TimeProvider time)
         return new(
             timer.Measure(Stall.Lost, isLost),
             timer.Measure(Stall.Held, isInSync && primary is { Suspended: true } or { Role: Role.Secondary, IsFollowed: false }, record),
-            timer.Measure(Stall.Unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)),
-            timer.Measure(Stall.Unreachable, secondary is { Answers: false }, secondary?.Node))
+            timer.Measure(Stall.Unfilled, hasTriedToFill, (secondary?.Node, secondary?.State == ReplicaState.Faulted)))
         {
             PairWithoutRecord = MeasurePair(isLost, HasPair(replicas)),
             PrimaryUnreachable = timer.Measure(Stall.PrimaryUnreachable, primary is { Answers: false }, primary?.Node),
-            NextUnreachable = timer.Measure(Stall.NextUnreachable, next is { Answers: false }, next?.Node),
             SecondaryAlone = MeasureAlone(primary, secondary),
             PrimaryDiskSilent = timer.Measure(Stall.DiskSilent, awaitsDisk, primary?.Node),
             CheckpointDelayedByDisk = MeasureCheckpointDelay(isAwaited, secondary),

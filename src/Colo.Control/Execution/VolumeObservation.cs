@@ -15,5 +15,8 @@ public sealed record VolumeObservation(
     /// <inheritdoc cref="VolumeInput.Fronts"/>
     public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
 
+    /// <summary>The reports of the record's secondaries that answer.</summary>
+    public IReadOnlyList<VolumeStatus> SecondaryReports => [.. Record?.Secondaries.Select(c => StatusOf(c.Node)).OfType<VolumeStatus>() ?? []];
+
     public VolumeStatus? StatusOf(string node) => Agents.GetValueOrDefault(node)?.Volume;
 }

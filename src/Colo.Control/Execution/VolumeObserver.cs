@@ -18,7 +18,7 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
 
     private enum Timed
     {
-        PoolFailing, PoolSlow, Guest, Implausible, OpenAttempts, Rejections, Faults, Absences,
+        PoolFailing, PoolSlow, Guest, Implausible, OpenAttempts, Rejections, Faults, Absences, Unreachable,
     }
 
     /// <summary>The highest revision that was read, written or reported. For a confirmed record, only its own nodes count.</summary>
@@ -81,8 +81,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
         bool hasNewRecord = current is not null && current != lastRecord;
         if (current is not null)
         {
-            string[] recorded = [current.Primary, current.Secondary, current.NextSecondary];
-            List<string> named = [.. recorded.Where(n => n.Length > 0).Except(nodes, StringComparer.Ordinal)];
+            string[] recorded = [current.Primary, .. current.Secondaries.Select(copy => copy.Node)];
+            List<string> named = [.. recorded.Except(nodes, StringComparer.Ordinal)];
             observed.AddRange(named.Count > 0 ? await LookAsync(named, poll, token) : []);
             Remember(current);
         }
@@ -125,6 +125,8 @@ public sealed class VolumeObserver(string uid, IAgents agents, IVolumeRecordStor
             && !replicas.Any(r => current.Names(r.Node) && ReportTrust.Contradicts(r, current));
         bool isInDoubt = IsInDoubt(current, observed.Where(a => !IsRecordConfirmed || NewestRecord!.Names(a.Node)))
             || current != NewestRecord;
+        timer.StopAll(key => key.What == Timed.Unreachable && (isInDoubt || !current!.ReplicatesTo(key.Node)));
+        replicas = [.. replicas.Select(r => r with { UnreachableFor = timer.Measure((Timed.Unreachable, r.Node), !r.Answers) })];
         Stalls = Timers.Update(isInDoubt ? null : current, isLost: isInDoubt && fault is null, replicas);
         return new(current, fault, replicas, observed.ToDictionary(s => s.Node, StringComparer.Ordinal))
         {

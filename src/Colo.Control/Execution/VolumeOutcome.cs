@@ -52,7 +52,7 @@ public sealed record ReconcileDecision(
 
     /// <summary>The nodes of a volume that is in sync. `kubectl replace` removes their finalizers.</summary>
     private IEnumerable<string> NodesInService => Plan is { HasCompleteCopies: true } && Input.Record is { } record
-        ? new[] { record.Primary, record.Secondary }.Where(node => node.Length > 0)
+        ? record.Candidates.Prepend(record.Primary)
         : [];
 
     /// <summary>The state as a log entry. A fixed text replaces messages that keep changing while the state lasts.</summary>

@@ -35,7 +35,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
     private static readonly TimeSpan SilenceCheck = TimeSpan.FromMilliseconds(200);
 
     private readonly VolumeObserver observer = new(uid, agents, store, time);
-    private readonly MoveFailures moveFailures = new(time);
+    private readonly ResyncAttempts attempts = new(time);
     private readonly DamageWatch damage = new(time);
     private readonly GuestHold guest = new(time);
     private readonly long observedSince = time.GetTimestamp();
@@ -162,7 +162,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
 
     private static IEnumerable<string> KnownNodes(ReconcileRequest request)
     {
-        string[] named = request.Volume.Status is { } last ? [last.CurrentPrimary, last.CurrentSecondary] : [];
+        string[] named = request.Volume.Status is { } last
+            ? [last.CurrentPrimary, last.CurrentSecondary, .. last.OtherSecondaries?.Select(copy => copy.Node) ?? []]
+            : [];
         return named.Where(n => n.Length > 0).Concat(request.Holders);
     }
 
@@ -185,14 +187,14 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             Fronts = observer.Timers.WithUnusedTimes(seen.Fronts, request.Pods),
             Use = request.Intent.Delete ? request.Use with { HasGuest = guest.Update(HasGuest(seen)) } : request.Use,
             Stalls = observer.Stalls,
-            FailedTargets = moveFailures.Update(seen.Record, seen.Replicas),
+            FailedAttempts = attempts.Update(seen.Record, seen.Replicas),
             NewestRecord = observer.NewestRecord,
             IsRecordConfirmed = observer.IsRecordConfirmed,
             TrustedNodes = ReportTrust.Parse(
                 request.Volume.Metadata.Annotations?.GetValueOrDefault(ReportTrust.Annotation), observer.NewestRecord),
             Verify = verify,
             DifferedBefore = request.Volume.Status?.Conditions.FirstOrDefault(c => c.Type == ConditionType.CopiesDiffered),
-            Damage = damage.Update(primary, seen.StatusOf(seen.Record?.Secondary ?? ""), verify),
+            Damage = damage.Update(primary, seen.SecondaryReports, verify),
             Now = time.GetUtcNow(),
             ObservedSince = time.GetUtcNow() - time.GetElapsedTime(observedSince),
         };
@@ -297,6 +299,7 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             }
 
             ActionOutcome outcome = await DoWhileAnsweringAsync(executor, action, request, decision, token);
+            attempts.Note(action);
             events.Add(
                 !outcome.Done ? new("Failed", outcome.Message, IsWarning: true)
                 : outcome.IsSetAside ? new(VolumeEvent.ReplicaSetAside, outcome.Message, IsWarning: true)
@@ -330,7 +333,6 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
         }
 
         observer.Timers.NoteAttempt(plan.State);
-        moveFailures.NoteAttempt(plan);
         if (failure is null)
         {
             Succeeded(plan);
@@ -421,8 +423,9 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             // The primary may have returned since the plan.
             if (seen.Record is { } record && now.FirstOrDefault(r => r.Node == record.Primary) is { } primary)
             {
-                ObservedReplica? secondary = now.FirstOrDefault(r => r.Node == record.Secondary);
-                RemindIfDue(FailoverSteps.ReminderFor(record, primary, secondary), request, decision, token);
+                IEnumerable<VolumeAction?> reminders =
+                    now.Where(r => record.IsInSync(r.Node)).Select(secondary => FailoverSteps.ReminderFor(record, primary, secondary));
+                RemindIfDue(reminders.FirstOrDefault(reminder => reminder is not null), request, decision, token);
             }
 
             if (action is not (VolumeAction.StartPrimary or VolumeAction.AttachSecondary or VolumeAction.DetachSecondary))

@@ -22,8 +22,10 @@ public static class VolumeStatusBuilder
             CurrentPrimary = record?.Primary ?? "",
             TargetPrimary = plan.TargetPrimary ?? (input.WantsSingleCopy ? null : record?.Primary) ?? "",
             CurrentSecondary = record?.Secondary ?? "",
+            OtherSecondaries = record?.OtherSecondaries is [_, ..] others ? others : null,
             NextSecondary = record is { NextSecondary.Length: > 0 } ? record.NextSecondary : null,
             SecondaryState = record?.SecondaryState ?? SecondaryState.None,
+            CopiesInSync = record is null ? 0 : record.Candidates.Count + (input.Replica(record.Primary) is { RecoversWrites: true } ? 0 : 1),
             WaitingConsumers = plan.Consumers.Waiting.Count > 0 ? plan.Consumers.Waiting : null,
             GuestConnected = record is { Consumers.Count: 0 } && primary is { GuestConnections: > 0 } ? true : null,
             Size = input.DiskSize,
@@ -34,11 +36,11 @@ public static class VolumeStatusBuilder
             Buffer = secondary is { BufferLimitBytes: > 0 }
                 ? new BufferStatus { Used = new(secondary.BufferedBytes), Limit = new(secondary.BufferLimitBytes) }
                 : null,
-            Resync = primary?.Resync is { } progress ? Resync(progress) : MoveProgress(primary?.Move),
+            Resync = primary?.Resync is { } progress ? Resync(progress) : FurtherProgress(record, primary),
             Verify = input.Verify,
             Errors = [.. seen.Agents.Values.OrderBy(s => s.Node, StringComparer.Ordinal).Where(s => s.Volume is not null)
                 .SelectMany(s => Errors(s.Node, s.Volume!))],
-            Conditions = SavedDifferences.Condition(input, primary, secondary) is { } differed
+            Conditions = SavedDifferences.Condition(input, primary, seen.SecondaryReports) is { } differed
                 ? [.. VolumeConditions.Of(plan, input), differed]
                 : VolumeConditions.Of(plan, input),
             ObservedPrimaryNode = record is null ? null : ObservedPrimaryNode(input, record),
@@ -112,11 +114,13 @@ public static class VolumeStatusBuilder
             PodIP = IPEndPoint.TryParse(seen.Agents.GetValueOrDefault(view.Node)?.Address ?? "", out IPEndPoint? agent)
                 ? agent.Address.ToString()
                 : null,
-            Role =
-                view.Role != Role.None ? view.Role : isPrimary ? Role.Primary : record?.Secondary == view.Node ? Role.Secondary : Role.None,
+            Role = view.Role != Role.None ? view.Role
+                : isPrimary ? Role.Primary
+                : record?.ReplicatesTo(view.Node) == true ? Role.Secondary
+                : Role.None,
             State = view.Answers ? view.State.ToString() : "Unreachable",
             Online = view.Answers,
-            InSync = isPrimary ? !view.RecoversWrites : record?.Secondary == view.Node && record.SecondaryState == SecondaryState.InSync,
+            InSync = isPrimary ? !view.RecoversWrites : record?.IsInSync(view.Node) == true,
             Term = view.Term,
             GenerationID = status?.Generation is { Length: > 0 } generation ? generation : null,
             LastSeen = seen.Agents.GetValueOrDefault(view.Node)?.LastSeen,
@@ -163,13 +167,12 @@ public static class VolumeStatusBuilder
         };
     }
 
-    /// <summary>Reaches 100 only when the copy is flushed. The other disks of a VM wait for that.</summary>
-    private static ResyncStatus? MoveProgress(MoveReport? move) => move switch
-    {
-        { State: MoveState.Copied or MoveState.Bound } => new() { Percent = 100 },
-        { Progress: { } progress } when Resync(progress) is var copying => copying with { Percent = Math.Min(copying.Percent, 99.9) },
-        _ => null,
-    };
+    /// <summary>A move reaches 100 only when its target is in sync. The other disks of a VM wait for that.</summary>
+    private static ResyncStatus? FurtherProgress(VolumeRecord? record, VolumeStatus? primary) =>
+        record?.IsInSync(record.NextSecondary) == true ? new() { Percent = 100 }
+        : primary?.Peers.FirstOrDefault(peer => peer.Resync is not null) is { } peer && Resync(peer.Resync) is var copying
+            ? copying with { Percent = Math.Min(copying.Percent, 99.9) }
+        : null;
 
     private static IEnumerable<VolumeError> Errors(string node, VolumeStatus status)
     {

@@ -108,7 +108,7 @@ public sealed class LossForecast
             return loss;
         }
 
-        if (Replacement.Target(input, record, out string refusal) is not { } target)
+        if (Replacement.Target(input, record, dead, out string refusal) is not { } target)
         {
             return loss with { NoRebuild = nodes.Length > 2 ? refusal : "there is no third node" };
         }

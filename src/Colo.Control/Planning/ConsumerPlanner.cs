@@ -174,8 +174,8 @@ public static class ConsumerPlanner
     {
         // Without a replica, a consumer waits forever to flush, and so never releases the volume.
         TimeSpan grace = input.DeadNodeGrace ?? TimeSpan.MaxValue;
-        bool areReplicasLost = new[] { record.Primary, record.Secondary }.All(n => n.Length == 0 || input.Replica(n)?.SilentFor >= grace)
-            && input.Replica(record.Primary) is { Answers: false };
+        bool areReplicasLost = record.Secondaries.All(copy => input.Replica(copy.Node)?.SilentFor >= grace)
+            && input.Replica(record.Primary) is { Answers: false } primary && primary.SilentFor >= grace;
         return new()
         {
             Consumers = areReplicasLost ? [] : [.. kept.Where(c => !IsLost(input, c, grace))],

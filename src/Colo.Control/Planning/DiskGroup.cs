@@ -10,7 +10,10 @@ public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Pr
 
     public bool IsInSync { get; init; }
 
-    /// <summary>The target of its <see cref="Move"/>, or empty.</summary>
+    /// <summary>The nodes of its secondaries after the first.</summary>
+    public IReadOnlyList<string> OtherSecondaries { get; init; } = [];
+
+    /// <summary>The target of its move, or empty.</summary>
     public string NextSecondary { get; init; } = "";
 
     public bool IsNextComplete { get; init; }
@@ -20,14 +23,18 @@ public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Pr
 
     public bool IsPlaced => Primary.Length > 0;
 
-    public bool IsOn(string node) => Primary == node || Secondary == node;
+    /// <summary>The nodes of its copies, without the target of a move.</summary>
+    public IEnumerable<string> Nodes =>
+        new[] { Primary, Secondary }.Concat(OtherSecondaries).Where(node => node.Length > 0 && node != NextSecondary);
+
+    public bool IsOn(string node) => Nodes.Contains(node);
 
     public bool HasSpaceOn(string node) => IsOn(node) || NextSecondary == node;
 }
 
 /// <summary>
 /// The volumes of one VM, which need the same two nodes. Each volume's planner computes that pair by itself, and nothing is stored.
-/// They agree because the nodes that hold the most data rank first, so each move confirms the choice.
+/// They agree because the nodes that hold the most data rank first, so each move confirms the choice. Third copies prefer one node too.
 /// </summary>
 /// <param name="VmNode">The node on which the VM runs, or null.</param>
 public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string? VmNode = null)
@@ -37,7 +44,7 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
     /// <summary>The node of the secondary VM, or null. That VM does not keep a copy from leaving, because it starts again.</summary>
     public string? StandbyNode { get; init; }
 
-    public bool IsApart => Holders.Skip(2).Any();
+    public bool IsApart => Holders.Length > 2;
 
     /// <summary>The weightiest reason to leave a node that holds a copy, or null.</summary>
     public string? ReasonToLeave =>
@@ -45,8 +52,17 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
 
     public bool IsNew => !Disks.Any(disk => disk.IsPlaced);
 
-    private IEnumerable<string> Holders =>
-        Disks.SelectMany(disk => new[] { disk.Primary, disk.Secondary }).Where(node => node.Length > 0).Distinct(StringComparer.Ordinal);
+    /// <summary>The best two nodes that all disks have in common. If there are none, all nodes with a copy.</summary>
+    private string[] Holders
+    {
+        get
+        {
+            string[] all = [.. Disks.SelectMany(disk => disk.Nodes).Distinct(StringComparer.Ordinal)];
+            IEnumerable<string[]> pairs = all.SelectMany((first, index) => all.Skip(index + 1), (first, second) => new[] { first, second });
+            return pairs.Where(pair => Disks.All(disk => pair.All(disk.IsOn) || disk.Nodes.All(pair.Contains)))
+                .MinBy(pair => (!pair.Contains(VmNode), pair.Sum(WeightOf))) ?? all;
+        }
+    }
 
     /// <summary>True if these nodes are less avoided than the present ones. An equal pair is not worth a copy.</summary>
     public bool GainsBy(IEnumerable<string> pair) => pair.Sum(WeightOf) < Holders.Sum(WeightOf);
@@ -79,9 +95,23 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
         [
             .. Disks.Select(d => d.Name != volume
                 ? d
-                : d with { Primary = record.Primary, Secondary = record.Secondary, NextSecondary = record.NextSecondary }),
+                : d with
+                {
+                    Primary = record.Primary,
+                    Secondary = record.Secondary,
+                    OtherSecondaries = [.. record.OtherSecondaries.Select(copy => copy.Node)],
+                    NextSecondary = record.NextSecondary,
+                }),
         ],
     };
+
+    /// <summary>The node that all disks prefer for a copy beside the given ones, or null.</summary>
+    public string? NodeBeside(IReadOnlyList<string> holders, IReadOnlyList<NodeFacts> nodes)
+    {
+        NodeFacts[] partners = [.. nodes.Where(node => holders.Contains(node.Name))];
+        return Ranked(nodes.Where(node => partners.All(partner => MayPair(partner, node)) && Fits(node, new())), partners)
+            .FirstOrDefault()?.Name;
+    }
 
     /// <summary>Another disk that still needs the node. If this volume left first, no secondary node could run the VM.</summary>
     public GroupDisk? LastToLeave(string volume, string node, string target) =>
@@ -92,7 +122,7 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
         refusal = "";
         NodeFilter filter = new();
         NodeFacts[] usable = [.. nodes.Where(node => Fits(node, filter))];
-        foreach (NodeFacts first in Ranked(usable, partner: null))
+        foreach (NodeFacts first in Ranked(usable))
         {
             if (Ranked(usable.Where(node => MayPair(first, node)), first).FirstOrDefault() is { } second)
             {
@@ -136,16 +166,16 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
     private bool MayPair(NodeFacts first, NodeFacts second) => first.Name != second.Name
         && Disks.Select(d => d.Spec.Placement.TopologyKey).All(key => NodeFilter.Domain(first, key) != NodeFilter.Domain(second, key));
 
-    private IOrderedEnumerable<NodeFacts> Ranked(IEnumerable<NodeFacts> nodes, NodeFacts? partner) => nodes
+    private IOrderedEnumerable<NodeFacts> Ranked(IEnumerable<NodeFacts> nodes, params NodeFacts[] partners) => nodes
         .OrderByDescending(node => node.Name == VmNode)
         .ThenBy(node => IsNew && Disks.Any(disk => IsNamedBy(disk.Spec.Placement, node.Name)) ? 0 : WeightOf(node.Name))
         .ThenByDescending(node => Disks.Where(disk => disk.HasSpaceOn(node.Name)).Sum(disk => disk.Spec.Size.Bytes))
         .ThenBy(node => Disks.TakeWhile(disk => !disk.HasSpaceOn(node.Name)).Count())
-        .ThenByDescending(node => partner is null && Disks.Any(disk => disk.Spec.Placement.PrimaryNode == node.Name))
-        .ThenBy(node => Disks.Any(disk => disk.Spec.Placement.SecondaryNode == node.Name) == (partner is null && IsNew))
+        .ThenByDescending(node => partners is [] && Disks.Any(disk => disk.Spec.Placement.PrimaryNode == node.Name))
+        .ThenBy(node => Disks.Any(disk => disk.Spec.Placement.SecondaryNode == node.Name) == (partners is [] && IsNew))
         .ThenBy(node => node.IsAvoided)
-        .ThenBy(node => partner is not null && node.Label(Placement.ZoneLabel) == partner.Label(Placement.ZoneLabel))
-        .ThenBy(node => IsNew && partner is null ? node.Primaries : 0)
+        .ThenBy(node => partners.Count(partner => node.Label(Placement.ZoneLabel) == partner.Label(Placement.ZoneLabel)))
+        .ThenBy(node => IsNew && partners is [] ? node.Primaries : 0)
         .ThenBy(node => IsNew ? node.Primaries + node.Secondaries : 0)
         .ThenBy(node => Placement.StableHash(Vm, node.Name));
 }

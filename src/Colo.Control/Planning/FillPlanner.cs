@@ -59,7 +59,7 @@ internal static class FillPlanner
 
     private static VolumeAction[] Actions(VolumeInput input, VolumePlan plan, VolumeRecord record, ObservedReplica primary)
     {
-        ObservedReplica? secondary = plan.IsInSync ? input.Replica(record.Secondary) : null;
+        ObservedReplica[] secondaries = plan.IsInSync ? [.. record.Candidates.Select(input.Observed).Where(copy => copy.IsAvailable)] : [];
         VolumeAction Change(VolumeFill next, string reason) => new VolumeAction.ReplaceRecord(record, record with { Fill = next }, reason);
         if (record.Fill is not { } fill)
         {
@@ -67,9 +67,11 @@ internal static class FillPlanner
         }
 
         // Prepare makes a replica read the record and store the completion. The secondary comes first, because guests follow the primary.
-        VolumeAction[] notifySecondary = secondary is { Fill: FillState.Pending }
-            ? [new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node, MustExist: true)]
-            : [];
+        VolumeAction[] notifySecondary =
+        [
+            .. secondaries.Where(copy => copy.Fill == FillState.Pending)
+                .Select(copy => new VolumeAction.PrepareSecondary(copy.Node, record.Term, primary.Node, MustExist: true)),
+        ];
         VolumeAction[] notify = primary.Fill == FillState.Pending
             ? [.. notifySecondary, new VolumeAction.ApplySettings(primary.Node, record.Term)]
             : notifySecondary;
@@ -88,7 +90,7 @@ internal static class FillPlanner
         if (IsCopied(fill, source))
         {
             // A failover to an earlier checkpoint would yield a half-filled disk.
-            bool hasCheckpoint = input.Spec.EffectiveCheckpointInterval is not null || secondary?.HoldsCheckpoint == true;
+            bool hasCheckpoint = input.Spec.EffectiveCheckpointInterval is not null || secondaries.Any(copy => copy.HoldsCheckpoint == true);
             return !plan.HasCompleteCopies || input.RevertAwaits is not null ? []
                 : hasCheckpoint ? [new VolumeAction.Checkpoint(primary.Node, record.Term, "the volume is filled"), complete, .. notify]
                 : [complete, .. notify];

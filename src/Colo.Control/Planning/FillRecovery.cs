@@ -12,7 +12,7 @@ internal static class FillRecovery
     private static readonly TimeSpan Grace = TimeSpan.FromSeconds(15);
 
     public static bool GivesUpSecondary(VolumeInput input, VolumeRecord record, ObservedReplica? secondary) =>
-        record.AwaitsFill && secondary is not null && IsLost(input, secondary, input.Stalls.SecondaryUnreachable);
+        record.AwaitsFill && secondary is not null && IsLost(input, secondary, secondary.UnreachableFor);
 
     /// <summary>
     /// Starts a first fill again on an empty disk, if the primary is lost and no copy can take over. The new term fences the former
@@ -28,7 +28,7 @@ internal static class FillRecovery
         }
 
         string message = $"{primary.Silence}. The fill starts again on {node}";
-        VolumeRecord next = record.TakenOver(node, SecondaryState.None, isForced: true) with { Secondary = "", Initialized = false };
+        VolumeRecord next = record.TakenOver(node, SecondaryState.None, isForced: true).WithSecondaries([]) with { Initialized = false };
         return VolumePlan.Act(VolumeState.PrimaryLost, message, new VolumeAction.ReplaceRecord(record, next, message));
     }
 

@@ -17,7 +17,7 @@ internal static class FollowConsumer
     /// <summary>The time until the switchover is due. Zero: it is due. Null: the primary stays.</summary>
     public static TimeSpan? DueIn(VolumeInput input, VolumeRecord record)
     {
-        if (record is not { Consumers: [var only], SecondaryState: SecondaryState.InSync } || only.Node != record.Secondary)
+        if (record.Consumers is not [var only] || !record.IsInSync(only.Node) || only.Node == record.NextSecondary)
         {
             return null;
         }
@@ -60,7 +60,7 @@ internal static class FollowConsumer
         bool hasStayed = input.Stalls.ConsumerWithoutCopy >= Delay && input.Fronts.Any(f => f.Node == only.Node && f.Uses(only));
         bool isAvoided = input.Facts(only.Node) is { IsAvoided: true } && input.Facts(record.Primary) is { IsAvoided: false }
             && only.Node != input.Spec.Placement.PrimaryNode;
-        return !isAvoided && (record.Secondary.Length == 0 ? hasStayed : record.Secondary == only.Node) ? only.Node : null;
+        return !isAvoided && (record.Secondary.Length == 0 ? hasStayed : record.ReplicatesTo(only.Node)) ? only.Node : null;
     }
 
     /// <summary>See <see cref="ReplicatedVolumeStatus.PrimaryChosenAtRevision"/>.</summary>

@@ -9,7 +9,11 @@ namespace Colo.Control;
 /// <param name="Message">The reason for the step, or for the wait if there is no step.</param>
 internal sealed record Gathering(string Message)
 {
-    public bool SwitchesOver { get; private init; }
+    /// <summary>The secondary that is to become the primary, or null.</summary>
+    public string? NewPrimary { get; private init; }
+
+    /// <summary>The secondary that is on the wrong node, or null.</summary>
+    public string? Leaving { get; private init; }
 
     public string? NewSecondary { get; private init; }
 
@@ -25,9 +29,10 @@ internal sealed record Gathering(string Message)
             return null;
         }
 
+        string[] secondaries = [.. record.Secondaries.Select(copy => copy.Node).Where(node => node != record.NextSecondary)];
         if (group.Destination(input.Candidates, out string refusal) is not [_, _] pair)
         {
-            return group.IsApart ? new(refusal) : null;
+            return group.IsApart ? new(refusal) { Leaving = secondaries.LastOrDefault() } : null;
         }
 
         if (!group.IsApart && !group.GainsBy(pair))
@@ -38,32 +43,37 @@ internal sealed record Gathering(string Message)
         string goal = $"the disks of the VM {group.Vm} move to {pair[0]} and {pair[1]}"
             + (group.ReasonToLeave is { } reason ? $" ({reason})" : "");
         Gathering step = new(goal) { StaysWithVm = !group.IsApart && pair.Contains(group.VmNode) };
-        if (pair.Contains(record.Secondary))
+        if (pair.All(node => node == record.Primary || secondaries.Contains(node)) || (secondaries is [var only] && pair.Contains(only)))
         {
-            return pair.Contains(record.Primary) ? null : step with { SwitchesOver = record.Primary != group.VmNode };
+            return pair.Contains(record.Primary) ? null
+                : step with { NewPrimary = record.Primary == group.VmNode ? null : pair.First(secondaries.Contains) };
         }
 
-        string? target = pair.FirstOrDefault(node => Replacement.Target(input, record, node, out _) == node);
-        string? obstacle = target is null ? "neither can take its secondary now" : ObstacleTo(input, record, group, target);
+        string leaving = secondaries.Where(node => !pair.Contains(node)).MinBy(node => (node == group.VmNode, record.IsInSync(node))) ?? "";
+        string? target = pair.FirstOrDefault(node => Replacement.Target(input, record, leaving, node, out _) == node);
+        string? obstacle = target is null ? "neither can take its secondary now" : ObstacleTo(input, record, group, leaving, target);
         return obstacle is null
-            ? step with { NewSecondary = target }
-            : new($"{goal}. {input.Metadata.Name} waits, because {obstacle}");
+            ? step with { Leaving = leaving, NewSecondary = target }
+            : new($"{goal}. {input.Metadata.Name} waits, because {obstacle}") { Leaving = leaving };
     }
 
-    /// <summary>The node that the group prefers for a secondary that must be replaced anyway, or null.</summary>
-    public static string? Successor(VolumeInput input, VolumeRecord record) => input.Group?.With(input.Metadata.Name, record)
-        .Destination([.. input.Candidates!.Where(node => node.Name != record.Secondary)], out _)
-        .FirstOrDefault(node => node != record.Primary);
+    /// <summary>The node that the group prefers for a secondary that must be added or replaced anyway, or null.</summary>
+    public static string? Successor(VolumeInput input, VolumeRecord record, string? leaving)
+    {
+        DiskGroup? group = input.Group?.With(input.Metadata.Name, record);
+        NodeFacts[] nodes = [.. input.Candidates!.Where(node => node.Name != leaving)];
+        return group?.Destination(nodes, out _).FirstOrDefault(node => !record.Names(node))
+            ?? (input.Spec.Replicas > 2 ? group?.NodeBeside([record.Primary, .. record.Secondaries.Select(c => c.Node)], nodes) : null);
+    }
 
     /// <summary>A lost secondary is replaced too. So no condition may require that this volume is in sync.</summary>
-    private static string? ObstacleTo(VolumeInput input, VolumeRecord record, DiskGroup group, string target)
+    private static string? ObstacleTo(VolumeInput input, VolumeRecord record, DiskGroup group, string leaving, string target)
     {
         GroupDisk[] present = [.. group.Disks.Where(disk => disk.IsOn(target))];
-        return record.Secondary == group.VmNode
-            || (record.Secondary != group.StandbyNode && input.Replica(record.Secondary)?.SinceGuest < Replacement.GoneGrace)
-                ? $"a guest uses it on {record.Secondary}"
+        return leaving == group.VmNode || (leaving != group.StandbyNode && input.Replica(leaving)?.SinceGuest < Replacement.GoneGrace)
+                ? $"a guest uses it on {leaving}"
             : input.Replica(record.Primary) is not { } primary || !Replacement.MayLeaveSecondary(record, primary) || NeedsItsCopy(primary)
-                ? $"its primary may need the copy on {record.Secondary}"
+                ? $"its primary may need the copy on {leaving}"
             : present.Length > 0 && !present.Any(disk => disk.Primary == target || disk.IsInSync)
                 ? $"{present[0].Name} is not in sync on {target} yet"
             : null;

@@ -44,13 +44,16 @@ internal sealed record Growth(UnappliedSpec Progress, params VolumeAction[] Acti
 
         // A secondary in sync that the control plane cannot call would become Stale. So could one that is still repairing the primary.
         bool risksSync = record.SecondaryState == SecondaryState.InSync && !primary.DefersStale
-            && (copies.Length < 2 || primary.ResyncRatio < 1);
+            && (!record.Candidates.All(node => input.Observed(node).IsAvailable) || primary.ResyncRatio < 1);
         if (!mayAct || primary.Suspended || primary.CannotRepair || risksSync)
         {
             return Waits(wanted);
         }
 
-        return RecordIfRoom(record, wanted, copies);
+        // A further secondary needs the room too. It grows when it is prepared for the reopened primary.
+        IEnumerable<ObservedReplica> further = record.OtherSecondaries.Select(copy => input.Observed(copy.Node))
+            .Where(copy => copy.IsAvailable).Select(copy => copy with { MaxSizeBytes = input.MaxSizeOf(copy) });
+        return RecordIfRoom(record, wanted, [.. copies, .. further]);
     }
 
     /// <summary>Completes a growth that the record names, or that a copy shows although the record was rebuilt without it.</summary>

@@ -12,8 +12,8 @@ internal static class Maintenance
             : LacksId(record, primary) ? new VolumeAction.ReplaceRecord(record, record with { Initialized = true }, "adding a record ID")
             : diagnosis.SpecFault is null && HasOutdatedSettings(spec, record, primary)
                 ? new VolumeAction.ApplySettings(primary.Node, record.Term)
-            : isInSync && secondary!.SettingsHash is { } hash && hash != ReplicaSettings.Of(spec).Hash
-                ? new VolumeAction.PrepareSecondary(secondary.Node, record.Term, primary.Node, MustExist: true)
+            : isInSync && HasOutdatedSettings(spec, secondary!)
+                ? new VolumeAction.PrepareSecondary(record.Secondary, record.Term, primary.Node, MustExist: true)
             : null;
     }
 
@@ -22,8 +22,12 @@ internal static class Maintenance
     {
         bool reconnects = primary.LeadsInSync(record) && primary is { Suspended: true, IsAvailable: true, ReplicationAddress.Length: > 0 };
         return reconnects && secondary is { Role: Role.Secondary, ReplicationAddress.Length: > 0 }
-            && primary.ReplicationAddress != secondary.ReplicationAddress;
+            && primary.ReplicationAddress != secondary.ReplicationAddress
+            && (primary.PeerNode == secondary.Node || primary.PeerOf(secondary.Node) is not { Connected: true });
     }
+
+    public static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, ObservedReplica secondary) =>
+        secondary.SettingsHash is { } hash && hash != ReplicaSettings.Of(spec).Hash;
 
     /// <summary>The first release stored records without an ID. Its primary serves, so a guest may have written.</summary>
     private static bool LacksId(VolumeRecord record, ObservedReplica primary) =>

@@ -28,6 +28,9 @@ public sealed record NodeFacts(string Name)
 
     public bool AgentAnswers { get; init; }
 
+    /// <summary>Its agent is of an earlier release, so it gets no third copy and is no target of a move.</summary>
+    public bool IsAgentOutdated { get; init; }
+
     /// <summary>False: cordoned. Its primaries are switched over. A secondary stays while its primary's node is schedulable.</summary>
     public bool Schedulable { get; init; } = true;
 

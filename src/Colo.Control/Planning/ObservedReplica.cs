@@ -15,6 +15,12 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         $"{Node} has not answered since "
         + (LastSeen?.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss 'UTC'", CultureInfo.InvariantCulture) ?? "the control plane started");
 
+    /// <summary>Secondary of the record: how long its agent has answered no call. It may still renew its Lease.</summary>
+    public TimeSpan UnreachableFor { get; init; }
+
+    /// <summary>How long its agent or its pool has been unavailable.</summary>
+    internal TimeSpan Outage => new[] { PoolFailingFor ?? default, SilentFor, UnreachableFor }.Max();
+
     /// <summary>The agent announced its shutdown, so it is probably restarting.</summary>
     public bool StoppedGracefully { get; init; }
 
@@ -123,8 +129,8 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>The space that its disk takes. 0 unless its pool is thin.</summary>
     public long DataBytes { get; init; }
 
-    /// <summary>Primary: the further peer of a move, or null.</summary>
-    public MoveReport? Move { get; init; }
+    /// <summary>Primary: each of its secondaries. The other properties describe its partner. An outdated agent reports none.</summary>
+    public IReadOnlyList<PeerReport> Peers { get; init; } = [];
 
     /// <summary>Primary: the running fill.</summary>
     public FillReport? FillReport { get; init; }
@@ -174,6 +180,10 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
     /// <summary>This copy had the other's generation and has changed since. So the other is an outdated copy of it.</summary>
     public bool IsNewerThan(ObservedReplica other) =>
         Content.Length > 0 && Content != other.Content && FormerContents.Contains(other.Content);
+
+    /// <summary>Two secondaries may have left the same generation at different sync points.</summary>
+    internal bool IsAheadOf(ObservedReplica other) =>
+        IsNewerThan(other) || (Content.Length > 0 && Content == other.Content && ContentSyncPoint > other.ContentSyncPoint);
 
     /// <summary>The replica was prepared for a volume with checkpoints. Null if unknown.</summary>
     public bool? KeepsCheckpoint { get; init; }
@@ -257,6 +267,11 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
 
     internal bool ResyncsOverOlder => State == ReplicaState.Syncing && HoldsOlder;
 
+    internal PeerReport? PeerOf(string node) => Peers.FirstOrDefault(peer => peer.Node == node);
+
+    /// <summary>Primary: that copy's content is unrelated or newer, so only a user may discard it.</summary>
+    internal bool Rejects(string node) => PeerOf(node)?.Rejected == true || (RejectsSecondary && (Peers.Count < 2 || PeerNode == node));
+
     internal bool MustGrowFor(VolumeRecord record) => SizeBytes > 0 && SizeBytes < record.MinSizeBytes;
 
     /// <summary>It is the primary of the record's term, and the record has a secondary in sync.</summary>
@@ -309,7 +324,7 @@ public sealed record ObservedReplica(string Node, TimeSpan SilentFor)
         DataBytes = Math.Clamp(status.DataBytes, 0, VolumeRules.MaxSizeBytes),
         HasSnapshots = status is { Snapshots: > 0, State: not ReplicaState.Faulted },
         FillReport = status.Fill,
-        Move = status.Move,
+        Peers = status.Peers,
         CheckpointFailoverTerm = status.CheckpointFailoverTerm,
         ForcedTerm = status.ForcedTerm,
         RecoversWrites = status.RecoversWrites,

@@ -45,7 +45,7 @@ public static class Placement
         // Skip a primary for which no secondary fits.
         foreach (NodeFacts primary in RankedAsPrimary(uid, spec, usable))
         {
-            if (BestSecondary(uid, spec, primary, usable) is { } secondary)
+            if (BestSecondary(uid, spec, [primary], usable) is { } secondary)
             {
                 return (primary.Name, secondary.Name);
             }
@@ -63,18 +63,30 @@ public static class Placement
             ?? throw new PlacementException(Text("a node is needed", spec, filter, [], nodes.Count));
     }
 
-    /// <summary>Chooses a new node for the secondary of a running volume.</summary>
-    /// <param name="leaving">The previous secondary's node, or null.</param>
+    /// <summary>Chooses a node for a new secondary of a running volume.</summary>
+    /// <param name="staying">The nodes of the other copies.</param>
+    /// <param name="leaving">The node of the secondary that it replaces, or null.</param>
+    /// <param name="needsCurrentAgent">The copy is attached beside another secondary.</param>
     public static string ChooseSecondary(
-        string uid, ReplicatedVolumeSpec spec, string primary, string? leaving, IReadOnlyList<NodeFacts> nodes)
+        string uid, ReplicatedVolumeSpec spec, IReadOnlyList<string> staying, string? leaving, IReadOnlyList<NodeFacts> nodes,
+        bool needsCurrentAgent = false)
     {
         NodeFilter filter = new();
-        NodeFacts serving = nodes.FirstOrDefault(n => n.Name == primary) ?? new NodeFacts(primary);
-        List<NodeFacts> usable = [.. nodes.Where(n => n.Name != primary && n.Name != leaving && filter.Admits(n, spec))];
-        return BestSecondary(uid, spec, serving, usable)?.Name
-            ?? throw new PlacementException(Text(
-                $"a node other than {primary} is needed for the secondary", spec, filter, [.. usable, serving],
-                nodes.Count(n => n.Name != primary && n.Name != leaving)));
+        NodeFacts[] holders = [.. staying.Select(name => nodes.FirstOrDefault(n => n.Name == name) ?? new NodeFacts(name))];
+        NodeFacts[] others = [.. nodes.Where(n => !staying.Contains(n.Name) && n.Name != leaving)];
+        NodeFacts[] usable =
+        [
+            .. others.Where(n => filter.Admits(n, spec)
+                && filter.AdmitsUnless(n, needsCurrentAgent && n.IsAgentOutdated ? "its agent is not upgraded yet" : null)),
+        ];
+        string needed = $"a node other than {string.Join(" and ", staying)} is needed for the secondary";
+        return BestSecondary(uid, spec, holders, usable)?.Name
+            ?? throw new PlacementException(
+                holders.Length == 1 ? Text(needed, spec, filter, [.. usable, .. holders], others.Length)
+                : others.Length == 0 ? $"{needed}, and there is none"
+                : Text(needed, spec, filter, [], others.Length) + (usable.Length == 0
+                    ? ""
+                    : $". Each other node has the same {spec.Placement.TopologyKey} as one of the copies"));
     }
 
     /// <summary>
@@ -104,18 +116,21 @@ public static class Placement
                 .GroupBy(n => NodeFilter.Domain(n, spec.Placement.TopologyKey), StringComparer.Ordinal)
                 .Select(domain => domain.Select(n => n.Pools[spec.StoragePool]).ToArray()),
         ];
-        if (domains.Length < spec.Replicas)
+
+        // A volume that wants three copies starts with two if there is no third domain.
+        int copies = Math.Min(spec.Replicas, Math.Max(2, domains.Length));
+        if (domains.Length < copies)
         {
             return default;
         }
 
         // Each copy needs its own domain. The sums are wide, because an agent may report any number.
-        Int128[] sums = [.. domains.Select(d => d.Aggregate(Int128.Zero, (sum, pool) => sum + pool.FreeBytes))];
-        Int128 all = sums.Aggregate((left, right) => left + right);
+        Int128[] sums = [.. domains.Select(d => d.Aggregate(Int128.Zero, (sum, pool) => sum + pool.FreeBytes)).OrderDescending()];
         return new(
-            TotalBytes: long.CreateSaturating(spec.Replicas == 1 ? all : Int128.Min(all / 2, all - sums.Max())),
+            TotalBytes: long.CreateSaturating(
+                Enumerable.Range(0, copies).Min(full => sums.Skip(full).Aggregate((left, right) => left + right) / (copies - full))),
             LargestBytes: domains.Select(d => d.Max(pool => Math.Min(pool.FreeBytes, pool.MaxFileBytes)))
-                .OrderDescending().ElementAt(spec.Replicas - 1));
+                .OrderDescending().ElementAt(copies - 1));
     }
 
     private static IOrderedEnumerable<NodeFacts> RankedAsPrimary(string uid, ReplicatedVolumeSpec spec, List<NodeFacts> usable) =>
@@ -127,14 +142,14 @@ public static class Placement
             .ThenBy(n => n.Secondaries)
             .ThenBy(n => StableHash(uid, n.Name));
 
-    private static NodeFacts? BestSecondary(string uid, ReplicatedVolumeSpec spec, NodeFacts primary, IEnumerable<NodeFacts> usable)
+    private static NodeFacts? BestSecondary(string uid, ReplicatedVolumeSpec spec, NodeFacts[] holders, IEnumerable<NodeFacts> usable)
     {
         string key = spec.Placement.TopologyKey;
         return usable
-            .Where(n => n.Name != primary.Name && NodeFilter.Domain(n, key) != NodeFilter.Domain(primary, key))
+            .Where(n => holders.All(other => n.Name != other.Name && NodeFilter.Domain(n, key) != NodeFilter.Domain(other, key)))
             .OrderByDescending(n => n.Name == spec.Placement.SecondaryNode)
             .ThenBy(n => n.IsAvoided)
-            .ThenByDescending(n => n.Label(ZoneLabel) != primary.Label(ZoneLabel))
+            .ThenBy(n => holders.Count(other => n.Label(ZoneLabel) == other.Label(ZoneLabel)))
 
             // On a node without enough memory, the agent would keep the buffer on disk, which is slower.
             .ThenByDescending(n => spec.Buffer.Medium != BufferMedium.Memory || n.HasBufferMemory(spec))

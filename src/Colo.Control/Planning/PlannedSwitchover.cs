@@ -16,7 +16,15 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
             return new(target, true, "requested");
         }
 
-        if (record.Secondary.Length == 0 || input.Facts(record.Secondary) is { Excluded: true } or { IsRemoved: true })
+        // The target of a move becomes a primary only on request, so that the move can end.
+        return record.Secondaries.Where(copy => copy.Node != record.NextSecondary).Select(copy => input.Observed(copy.Node))
+            .OrderBy(copy => (!record.IsInSync(copy.Node), !copy.IsUsable, Failover.Preference(input, record, copy)))
+            .Select(copy => To(copy.Node, input, record)).FirstOrDefault(move => move is not null);
+    }
+
+    private static PlannedSwitchover? To(string secondary, VolumeInput input, VolumeRecord record)
+    {
+        if (input.Facts(secondary) is { Excluded: true } or { IsRemoved: true })
         {
             return null;
         }
@@ -25,7 +33,7 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
         if (input.Replica(record.Primary) is { CannotRepair: true } primary && input.Spec.Failover.Policy != FailoverMode.Manual)
         {
             string cause = primary.RecoversWrites ? "takes too long to recover from a crash" : "rejects writes";
-            return new(record.Secondary, false, $"the disk of {record.Primary} {cause}");
+            return new(secondary, false, $"the disk of {record.Primary} {cause}");
         }
 
         if (input.WantsSingleCopy)
@@ -39,34 +47,33 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
         Gathering? gathering = Gathering.Of(input, record);
         if (gathering is { StaysWithVm: true })
         {
-            return gathering.SwitchesOver ? new(record.Secondary, false, gathering.Message) : null;
+            return gathering.NewPrimary == secondary ? new(secondary, false, gathering.Message) : null;
         }
 
-        if (input.Facts(record.Secondary) is { Schedulable: false } || AwaitsBetterSecondary(input, record))
+        if (input.Facts(secondary) is { Schedulable: false } || AwaitsBetterSecondary(input, record))
         {
             return null;
         }
 
         if (input.Facts(record.Primary) is { Schedulable: false } or { Excluded: true })
         {
-            return new(
-                record.Secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
+            return new(secondary, false, $"{record.Primary} is {(input.Facts(record.Primary)!.Schedulable ? "excluded" : "cordoned")}");
         }
 
-        if (gathering is { SwitchesOver: true })
+        if (gathering?.NewPrimary == secondary)
         {
-            return new(record.Secondary, false, gathering.Message);
+            return new(secondary, false, gathering.Message);
         }
 
         // Only a change of the field moves the primary. Switching back after a failover would interrupt the guest a second time.
         string wanted = input.Spec.Placement.PrimaryNode;
-        if (input.PrimaryNodeBefore is { } before && before != wanted && wanted == record.Secondary)
+        if (input.PrimaryNodeBefore is { } before && before != wanted && wanted == secondary)
         {
             return new(wanted, false, $"placement.primaryNode is {wanted} now");
         }
 
-        return FollowConsumer.DueIn(input, record) == TimeSpan.Zero
-            ? new(record.Secondary, false, $"the volume is used on {record.Secondary}") { FollowsConsumer = true }
+        return FollowConsumer.DueIn(input, record) == TimeSpan.Zero && record.ConsumerOn(secondary) is not null
+            ? new(secondary, false, $"the volume is used on {secondary}") { FollowsConsumer = true }
             : null;
     }
 
@@ -74,5 +81,5 @@ internal sealed record PlannedSwitchover(string Target, bool IsRequested, string
     private static bool AwaitsBetterSecondary(VolumeInput input, VolumeRecord record) =>
         input.Facts(record.Primary) is { Schedulable: false, Excluded: false }
         && input.Group is { IsApart: false } group && group.VmNode == record.Primary
-        && Gathering.Of(input, record) is { SwitchesOver: false } move && (move.NewSecondary ?? record.NextSecondary).Length > 0;
+        && Gathering.Of(input, record) is { NewPrimary: null } move && (move.NewSecondary ?? record.NextSecondary).Length > 0;
 }

@@ -29,7 +29,7 @@ internal static class Rebuild
             return Refused($"{node} is the primary: switch over to {record.Secondary} first");
         }
 
-        if (node != record.Secondary || secondary is null)
+        if (!record.ReplicatesTo(node) || secondary is null)
         {
             return Refused($"{node} is not the secondary of this volume");
         }
@@ -39,7 +39,12 @@ internal static class Rebuild
             return Refused($"{node} does not answer");
         }
 
-        return Replacement.IsAttached(primary) || record.SecondaryState == SecondaryState.InSync
+        if (node != record.Secondary && (!FurtherSecondaries.MayAttach(record, primary) || primary.IsAgentOutdated))
+        {
+            return Refused($"{node} can be resynced when {record.Secondary} is in sync, and the agent on {primary.Node} is up to date");
+        }
+
+        return Replacement.IsAttached(record, primary, node) || record.IsInSync(node)
             ? new(RebuildStep.Detach, $"{primary.Node} detaches {node} for a full resync")
             : secondary.State == ReplicaState.Faulted
             ? new(RebuildStep.SetAside, $"{node}'s copy is damaged ({secondary.Error}). It is set aside, and a new one is created")
@@ -48,7 +53,8 @@ internal static class Rebuild
             : !Descends(primary, secondary)
             ? new(RebuildStep.SetAside,
                 $"{node}'s copy may have writes that {primary.Node} lacks. It is set aside, and a new one is created")
-            : new(RebuildStep.Fill, $"{node} gets a full resync. Until it ends, only {primary.Node} has a complete copy");
+            : new(RebuildStep.Fill, $"{node} gets a full resync"
+                + (node == record.Secondary ? $". Until it ends, only {primary.Node} has a complete copy" : ""));
     }
 
     /// <summary>False: the generations or sync points show that the primary's content does not descend from the secondary's.</summary>
@@ -64,7 +70,7 @@ internal static class Rebuild
         RebuildProgress progress, VolumeRecord record, ObservedReplica primary, ObservedReplica secondary) =>
             progress.Step switch
     {
-        RebuildStep.Detach => [new VolumeAction.DetachSecondary(primary.Node, record.Term)],
+        RebuildStep.Detach => [Replacement.Detach(record, primary, secondary.Node)],
         RebuildStep.SetAside =>
         [
             // Only a user deletes writes that the primary lacks.

@@ -59,10 +59,10 @@ public static class ReportTrust
     internal static bool IsStranger(VolumeInput input, string node) =>
         input.Holders.Count > 0 && !input.Holders.Contains(node) && !MayBeNamed(input, node);
 
-    /// <summary>The recorded secondary needs more than its own report to become the primary of a rebuilt record.</summary>
+    /// <summary>A recorded secondary needs more than its own report to become the primary of a rebuilt record.</summary>
     internal static bool MayBePrimary(VolumeInput input, string node)
     {
-        if (input.KnownRecord is not { } known || node != known.Secondary || input.TrustedNodes.Contains(node))
+        if (input.KnownRecord is not { } known || !known.ReplicatesTo(node) || input.TrustedNodes.Contains(node))
         {
             return MayBeNamed(input, node);
         }
@@ -75,13 +75,13 @@ public static class ReportTrust
         // An agent learns a revision only from the record, so its peer cannot cause this report.
         bool hasSteppedDown =
             !former.Serves && former.RecordRevision > known.Revision && Math.Max(former.Term, former.HighestTerm) > known.Term;
-        bool isFailoverDue = known.SecondaryState == SecondaryState.InSync && input.Spec.Failover.Policy != FailoverMode.Manual
+        bool isFailoverDue = known.IsInSync(node) && input.Spec.Failover.Policy != FailoverMode.Manual
             && Failover.Detect(former, input.Replica(node), input.Spec.Failover.HeartbeatTimeout, known.MayHoldData).Health
                 is PrimaryHealth.Dead or PrimaryHealth.Faulted;
         return hasSteppedDown || isFailoverDue;
     }
 
-    internal static bool Names(this VolumeRecord record, string node) => node == record.Primary || node == record.Secondary;
+    internal static bool Names(this VolumeRecord record, string node) => node == record.Primary || record.ReplicatesTo(node);
 
     internal static bool Contradicts(ObservedReplica replica, VolumeRecord record) =>
         replica.RecordRevision > record.Revision || replica.Term > record.Term || IsOfOtherRecord(replica, record);

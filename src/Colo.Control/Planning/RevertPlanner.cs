@@ -33,9 +33,10 @@ internal static class RevertPlanner
         }
 
         // Prepare makes a replica read the record.
+        ObservedReplica? behind = record.Candidates.Select(input.Replica).FirstOrDefault(copy => copy?.FillRound < round);
         return primary.FillRound < round ? [new VolumeAction.ApplySettings(primary.Node, record.Term)]
-            : record.SecondaryState != SecondaryState.InSync || !(input.Replica(record.Secondary)?.FillRound < round) ? null
-            : plan.IsInSync ? [new VolumeAction.PrepareSecondary(record.Secondary, record.Term, primary.Node, MustExist: true)]
+            : behind is null ? null
+            : plan.IsInSync && behind.IsAvailable ? [new VolumeAction.PrepareSecondary(behind.Node, record.Term, primary.Node, MustExist: true)]
             : [];
     }
 

@@ -8,9 +8,10 @@ internal static class SavedDifferences
     private const int BlockBytes = 4096;
 
     /// <summary>Null if nothing differs. While the primary does not report, the former condition stays.</summary>
-    public static VolumeCondition? Condition(VolumeInput input, VolumeStatus? primary, VolumeStatus? secondary)
+    public static VolumeCondition? Condition(VolumeInput input, VolumeStatus? primary, params IEnumerable<VolumeStatus?> secondaries)
     {
-        SavedBlockReport saved = new[] { primary?.SavedBlocks, secondary?.SavedBlocks }.MaxBy(report => report?.Blocks ?? 0) ?? new();
+        SavedBlockReport saved = secondaries.Prepend(primary).Select(copy => copy?.SavedBlocks)
+            .MaxBy(report => report?.Blocks ?? 0) ?? new();
         long unsavedBytes = primary?.Verify?.UnsavedBytes ?? 0;
         if (saved.Blocks == 0 && unsavedBytes == 0)
         {

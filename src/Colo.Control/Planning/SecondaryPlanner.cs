@@ -4,7 +4,7 @@ using static Colo.Control.VolumePlanner;
 
 namespace Colo.Control;
 
-/// <summary>Brings the secondary in sync and keeps it so, while the primary serves.</summary>
+/// <summary>Brings the first secondary in sync and keeps it so, while the primary serves.</summary>
 internal static class SecondaryPlanner
 {
     public static VolumePlan Plan(VolumeInput input, VolumeRecord record, VolumeDiagnosis diagnosis)
@@ -16,19 +16,19 @@ internal static class SecondaryPlanner
             VolumeState.Replacing => Act(state, $"{diagnosis.ReplacementReason}. The secondary moves to {diagnosis.ReplacementNode}",
                 Replacement.Step(input, record, primary, diagnosis.ReplacementNode!, diagnosis.ReplacementReason!)),
             VolumeState.Rebuilding => Act(state, diagnosis.Rebuild!.Reason + Refusal(primary),
-                Rebuild.Actions(diagnosis.Rebuild, record, primary, secondary!)),
+                Rebuild.Actions(diagnosis.Rebuild, record, primary, diagnosis.RebuiltCopy!)),
             // No guest may come to end the deferral, and a resync or a revert needs its end.
             _ when primary.DefersStale && (record.AwaitsFill || secondary is { Answers: true, IsStopping: false, Connected: false }) =>
                 Act(state, $"{record.Secondary} was stopped, and needs a resync",
                     new VolumeAction.DetachSecondary(primary.Node, record.Term)),
-            _ when primary.DefersStale && diagnosis.Move is not null && input.Group is { VmNode: null, ReasonToLeave: not null } =>
+            _ when primary.DefersStale && diagnosis.IsMoving && input.Group is { VmNode: null, ReasonToLeave: not null } =>
                 Act(state, $"{record.Secondary} was stopped, and the VM needs another node",
                     new VolumeAction.DetachSecondary(primary.Node, record.Term)),
             _ when primary.DefersStale =>
                 Wait(state, $"{record.Secondary} was stopped. Its copy stays in sync until the volume is used", IdleRecheck),
             VolumeState.SecondaryLost when IsFailingInSync(input.Spec, record, primary, secondary) => Act(state,
                 $"{SecondaryLostReason(record, primary, secondary)}. It may have lost writes, so it is no longer in sync",
-                new VolumeAction.DetachSecondary(primary.Node, record.Term)),
+                Replacement.Detach(record, primary, record.Secondary)),
             // Only the calls to its agent fail. The recovery point must not age meanwhile.
             VolumeState.SecondaryLost when primary.Connected && record.SecondaryState == SecondaryState.InSync
                 && CheckpointSchedule.Due(input.Spec, isRequested: false, primary, secondary!) is { } due =>
@@ -50,12 +50,13 @@ internal static class SecondaryPlanner
                 Protect(state, input, record, primary, secondary!),
             _ => throw new InvalidOperationException($"state {state} cannot arise here"),
         };
-        if (state is VolumeState.SecondaryLost or VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached)
+        if (state is VolumeState.SecondaryLost or VolumeState.SecondaryUnprepared or VolumeState.SecondaryStopped or VolumeState.Unattached
+            || record.OtherSecondaries.Any(copy => copy.State != SecondaryState.InSync))
         {
             plan = plan with { Message = plan.Message + diagnosis.ReplacementRefusal };
         }
 
-        return diagnosis.Move?.AddTo(plan, input.Spec) ?? plan;
+        return plan;
     }
 
     /// <summary>The secondary must start first, or the primary rejects its Start call.</summary>

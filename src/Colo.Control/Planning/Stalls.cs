@@ -3,18 +3,14 @@ namespace Colo.Control;
 /// <summary>How long a volume has made no progress although its agents are alive. Measured by the observer's clock.</summary>
 /// <param name="RecordLost">The record is missing or outdated.</param>
 /// <param name="PrimaryHeld">The primary holds I/O or is not promoted yet, while the record is readable, unchanged and InSync.</param>
-/// <param name="SecondaryUnfilled">The primary serves, and every resync of the secondary fails early.</param>
-/// <param name="SecondaryUnreachable">Its agent answers no call. It may still renew its Lease, and so not count as silent.</param>
-public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled, TimeSpan SecondaryUnreachable)
+/// <param name="SecondaryUnfilled">The primary serves, and every resync of the first secondary fails early.</param>
+public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, TimeSpan SecondaryUnfilled)
 {
     /// <summary>The part of <see cref="RecordLost"/> in which a primary and its secondary have both answered.</summary>
     public TimeSpan PairWithoutRecord { get; init; }
 
     /// <summary>The primary's agent answers no call. It may still renew its Lease.</summary>
     public TimeSpan PrimaryUnreachable { get; init; }
-
-    /// <summary>The agent of the next secondary answers no call. It may still renew its Lease.</summary>
-    public TimeSpan NextUnreachable { get; init; }
 
     /// <summary>The primary's agent answers, but its disk does not. This time runs on until the primary serves again.</summary>
     public TimeSpan PrimaryDiskSilent { get; init; }
@@ -25,7 +21,7 @@ public readonly record struct Stalls(TimeSpan RecordLost, TimeSpan PrimaryHeld, 
     /// <summary>The sum of the times in which the secondary's agent has answered since the primary's went silent.</summary>
     public TimeSpan SecondaryAlone { get; init; }
 
-    /// <summary>The only consumer is on the node of the secondary, which is reachable and in sync.</summary>
+    /// <summary>The only consumer is on the node of a secondary, which is reachable and in sync.</summary>
     public TimeSpan ConsumerOnSecondary { get; init; }
 
     /// <summary>The only consumer is on a node that the record does not name. Null: there is no such consumer.</summary>

@@ -38,14 +38,14 @@ public static class Switchover
                 : new(SwitchoverStep.Promote, $"{target} is being promoted under term {record.Term}");
         }
 
-        if (secondary is null || record.Secondary != target)
+        if (secondary is null || !record.ReplicatesTo(target))
         {
             return NotReady($"{target} is not the secondary of this volume");
         }
 
-        if (record.SecondaryState != SecondaryState.InSync)
+        if (!record.IsInSync(target))
         {
-            return NotReady($"{target} is {record.SecondaryState}, not InSync");
+            return NotReady($"{target} is {record.StateOf(target)}, not InSync");
         }
 
         if (!primary.Answers || !secondary.Answers)

@@ -8,7 +8,7 @@ namespace Colo.Control;
 /// </summary>
 internal static class Takeover
 {
-    /// <param name="candidate">The recorded secondary, unless the user forced a failover to an older copy.</param>
+    /// <param name="candidate">A secondary in sync, unless the user forced a failover to an older copy.</param>
     /// <param name="isDrained">The primary stopped cleanly. Both copies are equal, so it can be attached at once.</param>
     /// <param name="isForced">A user accepts the loss of writes that the candidate misses.</param>
     public static VolumeAction[] Steps(
@@ -16,9 +16,12 @@ internal static class Takeover
         bool isDrained = false, bool isForced = false)
     {
         long term = record.Term + 1;
+
+        // An outdated agent would record only the first secondary as Stale.
+        VolumeRecord before = candidate.IsAgentOutdated ? record.WithoutCandidates(except: candidate.Node) : record;
         VolumeAction Swap(RecoveryPoint served) => new VolumeAction.ReplaceRecord(
             record,
-            record.TakenOver(candidate.Node, StateOfFormer(record, candidate, requested), isForced, served) with
+            before.TakenOver(candidate.Node, StateOfFormer(record, candidate, requested), isForced, served) with
             {
                 Content = isForced ? ForcedContent(record, candidate) : record.Content,
             },
@@ -36,9 +39,7 @@ internal static class Takeover
 
         // The record says InSync, so the latest data is complete. If a resync is running anyway, the candidate rejects the check.
         // That happens after a restore of the record. A forced failover then serves the content from before the resync.
-        RecoveryPoint point = record.SecondaryState == SecondaryState.InSync && candidate.Node == record.Secondary && !isForced
-            ? requested
-            : PointFor(candidate, requested);
+        RecoveryPoint point = record.IsInSync(candidate.Node) && !isForced ? requested : PointFor(candidate, requested);
         return
         [
             .. Checked(candidate, term, point, isForced),
@@ -83,7 +84,7 @@ internal static class Takeover
         // The former primary never served under its term. Otherwise the candidate would be its secondary. It may be an older copy from a
         // forced failover.
         bool neverServed =
-            record.SecondaryState == SecondaryState.InSync && !(candidate.Node == record.Secondary && candidate.IsSecondaryOf(record.Term));
+            record.SecondaryState == SecondaryState.InSync && !(record.IsInSync(candidate.Node) && candidate.IsSecondaryOf(record.Term));
         return needsCheckpoint || neverServed ? SecondaryState.Stale : SecondaryState.InSync;
     }
 }

@@ -38,9 +38,8 @@ public abstract record VolumeAction
     public sealed record AttachSecondary(string Node, long Term, string SecondaryNode, bool IsFull = false) : PrimaryCall(Node, Term);
 
     /// <summary>The primary records Stale before it acknowledges another write.</summary>
-    public sealed record DetachSecondary(string Node, long Term) : PrimaryCall(Node, Term);
-
-    public sealed record MoveSecondary(string Node, long Term, MoveStep Step, string PeerNode) : PrimaryCall(Node, Term);
+    /// <param name="SecondaryNode">Empty: every secondary.</param>
+    public sealed record DetachSecondary(string Node, long Term, string SecondaryNode = "") : PrimaryCall(Node, Term);
 
     /// <summary>Sends changed <see cref="ReplicaSettings"/> to the primary. The guest does not notice.</summary>
     public sealed record ApplySettings(string Node, long Term) : PrimaryCall(Node, Term);

@@ -37,7 +37,8 @@ public static class VolumeConditions
         bool ready = plan.Fill is null && serves && !primary!.Suspended;
         bool protectedNow = plan.Phase == VolumePhase.Protected;
         bool degraded = plan.Phase is VolumePhase.Degraded or VolumePhase.Faulted;
-        bool resyncing = plan.State is VolumeState.Syncing or VolumeState.Recopying;
+        bool resyncing = plan.State is VolumeState.Syncing or VolumeState.Recopying
+            || (serves && primary!.Peers.Any(peer => peer.Resync is not null && peer.Node != input.Record!.NextSecondary));
         bool failingOver = plan.Phase == VolumePhase.FailingOver;
         ObservedReplica? full =
             input.Nodes.FirstOrDefault(n => n.BufferLimitBytes > 0 && n.BufferedBytes >= n.BufferLimitBytes * CheckpointSchedule.HighWater);
@@ -54,6 +55,7 @@ public static class VolumeConditions
                     $"{primary!.Node} holds the guest's writes: {primary.SuspendedReason}")
                 : Condition(ConditionType.Ready, false, reason, plan.Message),
             Condition(ConditionType.Protected, protectedNow, protectedNow ? ConditionReason.InSync : filling ?? reason, plan.Message),
+            FullyReplicated(plan, input),
             Condition(ConditionType.Degraded, degraded, degraded ? reason : ConditionReason.AsExpected, degraded ? plan.Message : ""),
             Condition(ConditionType.Resyncing, resyncing,
                 resyncing ? ConditionReason.CopyRuns : ConditionReason.NoCopy, resyncing ? plan.Message : ""),
@@ -66,6 +68,26 @@ public static class VolumeConditions
                 full is null ? "" : $"{full.Node}: {new ByteQuantity(full.BufferedBytes).ToDisplayString()} of "
                     + $"{new ByteQuantity(full.BufferLimitBytes).ToDisplayString()}"),
         ];
+    }
+
+    private static VolumeCondition FullyReplicated(VolumePlan plan, VolumeInput input)
+    {
+        VolumeRecord? record = input.Record;
+        ObservedReplica[] copies =
+            record is null ? [] : [.. record.Secondaries.Select(copy => copy.Node).Prepend(record.Primary).Select(input.Observed)];
+        int inSync = copies.Count(copy => copy.IsUsable && (copy.Node == record!.Primary || record.IsInSync(copy.Node)));
+        bool isLost = plan.State is VolumeState.RecordLost or VolumeState.PrimaryLost;
+        if (inSync >= input.Spec.Replicas && !isLost && plan.State != VolumeState.Recopying)
+        {
+            return Condition(ConditionType.FullyReplicated, true, ConditionReason.InSync, "");
+        }
+
+        bool isUnavailable = copies.Any(copy => FurtherSecondaries.FaultOf(copy) is not null || copies[0].Rejects(copy.Node));
+        string reason = isLost || isUnavailable ? ConditionReason.CopyUnavailable
+            : plan.Shortfall ?? (plan.Unapplied?.Reason == UnappliedSpec.NoPlacement && copies.Length < 2
+                ? ConditionReason.NoPlacement
+                : ConditionReason.Syncing);
+        return Condition(ConditionType.FullyReplicated, false, reason, plan.Message);
     }
 
     private static VolumeCondition Condition(string type, bool holds, string reason, string message) =>

@@ -23,7 +23,12 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
 
     public string ReplacementRefusal { get; private init; } = "";
 
-    public Move? Move { get; private init; }
+    public ObservedReplica? RebuiltCopy { get; private init; }
+
+    /// <summary>The next step in adding, moving or removing a secondary.</summary>
+    public CopyStep? Change { get; private init; }
+
+    public bool IsMoving { get; private init; }
 
     public VolumePlan? SingleCopyPlan { get; private init; }
 
@@ -36,12 +41,15 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
 
     public UnappliedSpec? Unapplied { get; private init; }
 
-    public static VolumeDiagnosis Of(VolumeInput input, VolumeRecord record)
+    /// <summary>Set while a further secondary is rebuilt, which does not change the phase.</summary>
+    private VolumeState? StateOfFirst { get; init; }
+
+    public static VolumeDiagnosis Of(VolumeInput input, VolumeRecord record, Failover failover)
     {
-        Failover failover = new(input, record);
         (ObservedReplica primary, ObservedReplica? secondary) = (failover.Primary, failover.Secondary);
         PlannedSwitchover? move = Control.PlannedSwitchover.Find(input, record);
-        SwitchoverProgress? switchover = move is null ? null : Control.Switchover.Locate(move.Target, record, primary, secondary);
+        SwitchoverProgress? switchover =
+            move is null ? null : Control.Switchover.Locate(move.Target, record, primary, input.Observed(move.Target));
         VolumeState? urgent = failover.Granted is null && switchover?.Step is SwitchoverStep.HoldWrites or SwitchoverStep.RecordSwap
             ? VolumeState.SwitchingOver
             : failover.State ?? DiagnosePrimary(record, primary);
@@ -123,7 +131,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
         };
     }
 
-    /// <summary>Checks whether the secondary must move or be rebuilt. The primary is serving.</summary>
+    /// <summary>Checks whether a secondary must be added, removed, moved or be rebuilt. The primary is serving.</summary>
     private VolumeDiagnosis WithReplacementOrRebuild(VolumeInput input, VolumeRecord record)
     {
         if (Replacement.IsMisattached(record, Primary) || Replacement.IsAttachedToFormerAgent(Primary, Secondary))
@@ -136,68 +144,86 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
             };
         }
 
-        if (Move.Continue(input, record, Primary) is { } begun)
+        Membership members = new(input, record, Primary);
+        if (members.Reduce() is { } reduction)
         {
-            return WithRebuild(input, record) with { Move = begun };
+            return WithRebuild(input, record) with { Change = reduction, IsMoving = record.NextSecondary.Length > 0 };
         }
 
-        if (input.WantsSingleCopy)
-        {
-            // Its secondary is temporary, so it is removed and not replaced.
-            return WithRebuild(input, record);
-        }
+        // The secondary of a single copy is temporary, so it is removed and not replaced.
+        VolumeDiagnosis found = input.WantsSingleCopy ? this : WithLeavingCopy(input, record, members);
+        return found.State == VolumeState.Replacing ? found : found.WithRebuild(input, record) with { Change = found.Change ?? members.Add() };
+    }
 
-        if (Replacement.Due(input, record, Primary, Secondary) is not { } reason)
+    /// <summary>One copy leaves at a time, and one that is not in sync comes first.</summary>
+    private VolumeDiagnosis WithLeavingCopy(VolumeInput input, VolumeRecord record, Membership members)
+    {
+        VolumeDiagnosis? refused = null;
+        foreach (ObservedReplica? copy in record.Secondaries.OrderBy(c => c.State == SecondaryState.InSync)
+            .Select(c => input.Observed(c.Node)).DefaultIfEmpty())
         {
-            return Gathering.Of(input, record) switch
+            if (Replacement.Due(input, record, Primary, copy) is not { } reason)
             {
-                null => WithRebuild(input, record),
-                { NewSecondary: { } node } move => WithNewSecondary(input, record, node, move.Message),
-                var wait => WithRebuild(input, record) with
-                {
-                    ReplacementRefusal = $". {(input.Group!.IsApart ? "The disks are apart" : "A move is due")}: {wait.Message}",
-                },
+                continue;
+            }
+
+            string former = copy?.Node ?? "";
+            string? target = Replacement.Target(input, record, former, out string refusal);
+            if (target is not null && !Replacement.WaitsForGuest(input, copy))
+            {
+                return WithNewSecondary(former, target, reason);
+            }
+
+            string obstacle = target is null
+                ? $"no other node fits: {refusal}"
+                : $"a guest on {former} would lose its disk. " + (input.Facts(record.Primary) is { Schedulable: false }
+                    ? "Stop the guest, or uncordon one of the two nodes"
+                    : $"Repair that node, or move the guest to {record.Primary}");
+            refused ??= this with
+            {
+                ReplacementRefusal = $". The secondary cannot be replaced ({reason}), because {obstacle}",
+                ReplacementReason = reason,
             };
         }
 
-        string? target = Replacement.Target(input, record, out string refusal);
-        if (target is not null && !Replacement.WaitsForGuest(input, Secondary))
+        return refused ?? Gathering.Of(input, record) switch
         {
-            return WithNewSecondary(input, record, target, reason);
-        }
-
-        string obstacle = target is null
-            ? $"no other node fits: {refusal}"
-            : $"a guest on {record.Secondary} would lose its disk. " + (input.Facts(record.Primary) is { Schedulable: false }
-                ? "Stop the guest, or uncordon one of the two nodes"
-                : $"Repair that node, or move the guest to {record.Primary}");
-        return WithRebuild(input, record) with
-        {
-            ReplacementRefusal = $". The secondary cannot be replaced ({reason}), because {obstacle}",
-            ReplacementReason = reason,
+            null => this,
+            { NewSecondary: { } node } move => WithNewSecondary(move.Leaving!, node, move.Message),
+            var wait => this with
+            {
+                ReplacementRefusal = $". {(input.Group!.IsApart ? "The disks are apart" : "A move is due")}: {wait.Message}",
+            },
         };
-    }
 
-    private VolumeDiagnosis WithNewSecondary(VolumeInput input, VolumeRecord record, string node, string reason) =>
-        Move.Begin(input, record, node, reason) is { } move
-            ? WithRebuild(input, record) with { Move = move }
+        VolumeDiagnosis WithNewSecondary(string former, string node, string reason) => members.Replace(former, node, reason) is { } step
+            ? this with { Change = step, IsMoving = true }
             : this with { State = VolumeState.Replacing, ReplacementReason = reason, ReplacementNode = node };
+    }
 
     private VolumeDiagnosis WithRebuild(VolumeInput input, VolumeRecord record)
     {
-        bool staysFaulted =
-            Secondary is { State: ReplicaState.Faulted, PoolFailingFor: null } && Replacement.StaysUnfilled(input, Primary, Secondary);
-
-        // The volume was placed again, or this node is a clone of the primary's. It cannot change its role within the term.
-        bool isAbandoned = Secondary is { State: ReplicaState.Fenced } && Secondary.IsPrimaryOf(record.Term);
-        if ((input.Intent.Resync ?? (staysFaulted || isAbandoned ? record.Secondary : null)) is not { } node
+        // A further secondary can be attached only while the first one is in sync.
+        IEnumerable<SecondaryCopy> copies = record.Secondaries.Take(FurtherSecondaries.MayAttach(record, Primary) ? int.MaxValue : 1);
+        if ((input.Intent.Resync ?? copies.FirstOrDefault(copy => IsBeyondRepair(input.Observed(copy.Node)))?.Node) is not { } node
             || State == VolumeState.Committing)
         {
             return this;
         }
 
-        RebuildProgress rebuild = Control.Rebuild.Locate(node, record, Primary, Secondary);
-        return this with { Rebuild = rebuild, State = rebuild.Step == RebuildStep.Refused ? State : VolumeState.Rebuilding };
+        RebuildProgress rebuild = Control.Rebuild.Locate(node, record, Primary, input.Observed(node));
+        return this with
+        {
+            Rebuild = rebuild,
+            RebuiltCopy = input.Observed(node),
+            State = rebuild.Step == RebuildStep.Refused ? State : VolumeState.Rebuilding,
+            StateOfFirst = node == record.Secondary ? null : State,
+        };
+
+        // If it is fenced, the volume was placed again, or the node is a clone of the primary's. It cannot change its role within the term.
+        bool IsBeyondRepair(ObservedReplica copy) => copy is { State: ReplicaState.Faulted, PoolFailingFor: null }
+            ? Replacement.StaysUnfilled(input, record, Primary, copy)
+            : copy.State == ReplicaState.Fenced && copy.IsPrimaryOf(record.Term);
     }
 
     /// <summary>An invalid spec blocks all actions except those that keep the guest served.</summary>
@@ -210,7 +236,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
             return this with
             {
                 State = serves ? State : VolumeState.SpecInvalid,
-                Underlying = State,
+                Underlying = StateOfFirst ?? State,
                 SpecFault = fault,
                 Unapplied = new(UnappliedSpec.InvalidSpec, fault),
             };
@@ -221,7 +247,7 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
         return this with
         {
             State = Growth?.GoesBefore(State) == true ? VolumeState.Growing : State,
-            Underlying = State,
+            Underlying = StateOfFirst ?? State,
             Unapplied = ReplacementRefusal.Length > 0 ? new(UnappliedSpec.NoPlacement, ReplacementRefusal[2..])
                 : (Growth?.Progress ?? SpecValidation.WithoutEffect(input.Spec, input.Nodes)) is { } ignored ? ignored
                 : isNewlyWanted && !record.Names(wanted)

@@ -1,3 +1,4 @@
+using System.Collections.ObjectModel;
 using Colo.Contracts;
 
 namespace Colo.Control;
@@ -64,8 +65,8 @@ public sealed record VolumeInput : VolumeContext
 
     public Stalls Stalls { get; init; }
 
-    /// <summary>Nodes to which a <see cref="Move"/> keeps failing.</summary>
-    public IReadOnlyCollection<string> FailedTargets { get; init; } = [];
+    /// <summary>For each node, the time that went into attempts to resync it since it was last in sync.</summary>
+    public IReadOnlyDictionary<string, TimeSpan> FailedAttempts { get; init; } = ReadOnlyDictionary<string, TimeSpan>.Empty;
 
     public VerifyStatus? Verify { get; init; }
 
@@ -110,6 +111,14 @@ public sealed record VolumeInput : VolumeContext
     internal string ForcedFailoverCommand => $"{FailoverCommand} --force --accept-data-loss {Uid}";
 
     public ObservedReplica? Replica(string node) => Nodes.FirstOrDefault(n => n.Node == node);
+
+    /// <summary>A node that was not observed counts as silent for ever.</summary>
+    internal ObservedReplica Observed(string node) => Replica(node) ?? new(node, TimeSpan.MaxValue);
+
+    internal TimeSpan FailingFor(string node) => FailedAttempts.GetValueOrDefault(node);
+
+    /// <summary>How long every resync of this secondary has failed.</summary>
+    internal TimeSpan UnfilledFor(string node) => node == Record?.Secondary ? Stalls.SecondaryUnfilled : FailingFor(node);
 
     private string Command(string verb) =>
         Candidates is null ? $"coloctl local {verb} {Metadata.Name}" : $"kubectl colo {verb} -n {Metadata.Namespace} {Metadata.Name}";

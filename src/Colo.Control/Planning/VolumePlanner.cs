@@ -75,22 +75,28 @@ public static class VolumePlanner
             return RecordRecovery.Plan(input, reason);
         }
 
-        if (input.Record is not { } record)
+        if (input.Record is not { } stored)
         {
             return NewVolume.Place(input);
         }
 
-        VolumeDiagnosis diagnosis = VolumeDiagnosis.Of(input, record);
+        Failover failover = Failover.Best(input, SecondaryOrder.Of(input, stored));
+        return SecondaryOrder.Restore(PlanForRecord(input, failover.Record, failover), stored, failover.Record);
+    }
+
+    private static VolumePlan PlanForRecord(VolumeInput input, VolumeRecord record, Failover failover)
+    {
+        VolumeDiagnosis diagnosis = VolumeDiagnosis.Of(input, record, failover);
         (VolumeState state, ObservedReplica primary, ObservedReplica? secondary) =
             (diagnosis.State, diagnosis.Primary, diagnosis.Secondary);
-        Failover failover = diagnosis.Failover;
         FailoverSteps steps = new(input, record, failover);
         FailoverHold? lostCheckpoint = failover.HoldOfPromotion(state);
         bool givesUpCheckpoint = lostCheckpoint is not null && failover.Requested is not null
             && input.Intent.Failover is { RecoveryPoint: RecoveryPoint.LatestWrite };
         VolumePlan plan = state switch
         {
-            VolumeState.SwitchingOver => SwitchOver(record, primary, secondary!, diagnosis.Switchover!, diagnosis.PlannedSwitchover!),
+            VolumeState.SwitchingOver => SwitchOver(
+                record, primary, input.Observed(diagnosis.PlannedSwitchover!.Target), diagnosis.Switchover!, diagnosis.PlannedSwitchover),
             VolumeState.TakingOver => steps.TakeOver(),
             VolumeState.PrimarySuspect => steps.Suspect(),
             VolumeState.PrimaryLost when NewVolume.WasNeverServed(input, record, secondary) =>
@@ -114,6 +120,12 @@ public static class VolumePlanner
         if (plan.Actions.Count == 0 && Maintenance.Due(input.Spec, record, diagnosis, plan.IsInSync) is { } action)
         {
             plan = plan with { Actions = [action] };
+        }
+
+        if (diagnosis is { IsPrimarySettled: true, SingleCopyPlan: null }
+            && state is not (VolumeState.SpecInvalid or VolumeState.Growing or VolumeState.Replacing or VolumeState.Rebuilding))
+        {
+            plan = FurtherSecondaries.AddTo(plan, input, record, primary, diagnosis.Change);
         }
 
         // The guest is frozen only for a plan that has a checkpoint among its actions.

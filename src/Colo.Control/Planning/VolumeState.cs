@@ -76,7 +76,7 @@ public enum VolumeState
     /// <summary>The recovery point is LastCheckpoint, and the secondary has no checkpoint yet.</summary>
     CheckpointMissing,
 
-    /// <summary>The secondary is in sync.</summary>
+    /// <summary>A secondary is in sync.</summary>
     Protected,
 
     /// <summary><c>spec.replicas</c> is 1, and the secondary is being removed.</summary>
@@ -96,8 +96,8 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     {
         (VolumeState.Unrecorded, VolumeAction.CreateRecord create) => [create.Record.Primary, create.Record.Secondary],
         (VolumeState.PrimaryLost, VolumeAction.ReplaceRecord again) => [again.Next.Primary, again.Next.Secondary],
-        (VolumeState.Replacing, VolumeAction.ReplaceRecord replace) => [replace.Next.Secondary],
-        (_, VolumeAction.ReplaceRecord { Expected.NextSecondary: "", Next.NextSecondary: not "" and var next }) => [next],
+        (not VolumeState.RecordLost, VolumeAction.ReplaceRecord change) =>
+            change.Next.Secondaries.Select(copy => copy.Node).Where(node => !change.Expected.Names(node)),
         _ => Enumerable.Empty<string>(),
     }).Where(node => node.Length > 0);
 
@@ -111,7 +111,7 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     /// <summary>The secondary is attached and has every write, so the copies can be checkpointed and compared.</summary>
     public bool IsInSync => State is VolumeState.Protected or VolumeState.Recopying or VolumeState.CheckpointMissing;
 
-    /// <summary>Each copy that the volume should have is in service.</summary>
+    /// <summary>The primary is in service, and so is a secondary unless the volume has one copy.</summary>
     public bool HasCompleteCopies => IsInSync || State == VolumeState.SingleCopy;
 
     /// <summary>The volume waits for nothing.</summary>
@@ -149,6 +149,9 @@ public sealed record VolumePlan(VolumeState State, IReadOnlyList<VolumeAction> A
     public bool FollowsConsumer { get; init; }
 
     public UnappliedSpec? Unapplied { get; init; }
+
+    /// <inheritdoc cref="CopyStep.Shortfall"/>
+    public string? Shortfall { get; init; }
 
     public FailoverHold? Hold { get; init; }
 

@@ -62,10 +62,11 @@ internal sealed class Failover
         ObservedReplica other = input.Stalls.WithoutDiskWait(Observed(record.Secondary));
         recorded = new(other, KeepsAllWrites(other) ? RecoveryPoint.LatestWrite : DefaultPoint(other));
         obstacles = [.. Holding(recorded, h => h.Kind == HoldKind.Obstacle)];
-        waitForPrimary = WaitForPrimary();
+        waitForPrimary = WaitForPrimary() ?? WaitForOthers();
+        ObservedReplica? witness = record.Candidates.Select(Observed).FirstOrDefault(copy => copy.HearsPrimary) ?? Secondary;
 
         PrimaryVerdict? incomplete = DetectIncompletePromotion();
-        Verdict = incomplete ?? DetectStall() ?? Detect(Primary, Secondary, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
+        Verdict = incomplete ?? DetectStall() ?? Detect(Primary, witness, input.Spec.Failover.HeartbeatTimeout, record.MayHoldData);
         best = RankCopies();
         Requested = input.Intent.Failover is { } request && request.OfTerm == record.Term ? Answer(request) : null;
         bool hasFailed = Verdict.Health is PrimaryHealth.Dead or PrimaryHealth.Faulted;
@@ -75,6 +76,9 @@ internal sealed class Failover
             Verdict = new(PrimaryHealth.Suspect, hold.Remaining(this) ?? VolumePlanner.BusyRecheck, hold.Message(this, recorded));
         }
     }
+
+    /// <summary>The record with the candidate of this decision as its first secondary.</summary>
+    public VolumeRecord Record => record;
 
     public ObservedReplica Primary { get; }
 
@@ -108,7 +112,32 @@ internal sealed class Failover
 
     public bool IsInSync => record.SecondaryState == SecondaryState.InSync;
 
-    private ObservedReplica Observed(string node) => input.Replica(node) ?? new(node, TimeSpan.MaxValue);
+    /// <summary>Decides for each secondary in sync, and returns the decision for the best one. If the primary stays, for the first.</summary>
+    public static Failover Best(VolumeInput input, VolumeRecord record) =>
+        record.Candidates.Count < 2 ? new(input, record) : record.Candidates.Select(node => new Failover(input, record.Preferring(node)))
+            .OrderBy(f => f.State switch { VolumeState.TakingOver => 0, null => 2, _ => 1 })
+            .ThenBy(f => f.State is null ? default : f.Rank).First();
+
+    /// <summary>Lower is better. Chooses among copies that are equally safe.</summary>
+    internal static (bool, bool, bool, bool, bool, bool) Preference(VolumeInput input, VolumeRecord record, ObservedReplica copy) => (
+        !copy.IsFollowed,
+        copy.Node == record.NextSecondary,
+        copy.Node != input.Group?.VmNode && record.ConsumerOn(copy.Node) is null && !(copy.SinceGuest < Replacement.GoneGrace),
+        copy.Node != input.Group?.StandbyNode,
+        input.Facts(copy.Node) is { Schedulable: false } or { Excluded: true } or { IsRemoved: true },
+        copy.Node != input.Spec.Placement.PrimaryNode);
+
+    /// <summary>Lower is better. A candidate that rejects its check lets an equal one try, and after its time also a riskier one.</summary>
+    private (int, bool, bool, int, TimeSpan, bool, (bool, bool, bool, bool, bool, bool)) Rank => (
+        Granted is { IsForced: true } && !input.TrustedNodes.Contains(recorded.Copy.Node) ? 1 : 0,
+        obstacles.Any(h => h.Override == SkippedBy.Nothing),
+        recorded.Copy.RejectingFor >= LongWait,
+        recorded.Copy.RiskOfLoss,
+        recorded.Copy.RejectingFor,
+        !recorded.Copy.IsUsable || recorded.Copy.IsAgentOutdated,
+        Preference(input, record, recorded.Copy));
+
+    private ObservedReplica Observed(string node) => input.Observed(node);
 
     // 1. Detect a failure of the primary.
 
@@ -235,7 +264,7 @@ internal sealed class Failover
             : new(PrimaryHealth.Faulted, default, reason);
     }
 
-    // 2. Rank the copies. Only a forced failover promotes any other than the recorded secondary.
+    // 2. Rank the copies. Only a forced failover promotes one that is not in sync.
 
     /// <summary>
     /// Returns the newest complete and reachable copy other than the primary's, or null. The record may no longer name it, because a
@@ -243,9 +272,14 @@ internal sealed class Failover
     /// </summary>
     private ObservedReplica? RankCopies()
     {
-        bool isComplete = recorded.Copy is { IsUsable: true, IsPartlyFilled: false } && (IsInSync || !recorded.Copy.IsEmpty);
-        IEnumerable<ObservedReplica> copies = isComplete ? [recorded.Copy] : [];
-        bool recordHasEveryWrite = Primary is { IsAvailable: true, Serves: true } || (isComplete && IsInSync);
+        IEnumerable<ObservedReplica> copies = record.OtherSecondaries.Select(copy => Observed(copy.Node)).Prepend(recorded.Copy)
+            .Where(copy => copy is { IsUsable: true, IsPartlyFilled: false } && (record.IsInSync(copy.Node) || !copy.IsEmpty));
+        if (copies.FirstOrDefault(HasEveryWrite) is { } inSync)
+        {
+            return inSync;
+        }
+
+        bool recordHasEveryWrite = Primary is { IsAvailable: true, Serves: true };
         if (!recordHasEveryWrite)
         {
             // If the user has named nodes, only their copies count.
@@ -253,7 +287,8 @@ internal sealed class Failover
                 .Where(n => input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(n.Node));
         }
 
-        return copies.Aggregate(default(ObservedReplica), (newest, copy) => newest is null || copy.IsNewerThan(newest) ? copy : newest);
+        return copies.OrderBy(copy => !input.TrustedNodes.Contains(copy.Node))
+            .Aggregate(default(ObservedReplica), (newest, copy) => newest is null || copy.IsAheadOf(newest) ? copy : newest);
     }
 
     private static bool HasContent(ObservedReplica copy) => copy.IsUsable && copy.Content.Length > 0;
@@ -364,6 +399,10 @@ internal sealed class Failover
         return wait?.Limit is not null && Secondary is { Role: Role.Primary, MayMissWrites: true } ? null : wait;
     }
 
+    /// <summary>Another copy in sync may have the writes that the candidate lacks. It is not awaited if it has rejected every check.</summary>
+    private BetterCopyWait? WaitForOthers() => record.Candidates.Skip(1).Select(Observed).Where(other => other.RejectingFor < LongWait)
+        .Select(other => WaitOf(Secondary, other)).FirstOrDefault(wait => wait is not null);
+
     /// <summary>
     /// The copy that serves first overwrites the other one. So a copy that may lack unflushed writes waits for the other copy in sync,
     /// whichever role the record gives them. A primary that has lost writes keeps the same times by itself, even without a control plane.
@@ -449,9 +488,9 @@ internal sealed class Failover
         if (forced.Verdict == FailoverVerdict.Allowed)
         {
             string writes = $"writes that {record.Primary} acknowledged{UnreachableRisk(Primary)}";
-            string risk = copy.Node != record.Secondary ? $"holds an older copy, and may miss {writes}"
-                : IsInSync ? "is recorded as in sync. If its disk holds older content anyway, the newer writes are lost"
-                : $"is {record.SecondaryState} and misses {writes}";
+            string risk = !record.ReplicatesTo(copy.Node) ? $"holds an older copy, and may miss {writes}"
+                : HasEveryWrite(copy) ? "is recorded as in sync. If its disk holds older content anyway, the newer writes are lost"
+                : $"is {record.StateOf(copy.Node)} and misses {writes}";
             forced = forced with { LosesWrites = !HasEveryWrite(copy), Reason = $"forced: {copy.Node} {risk}" };
         }
 
@@ -474,7 +513,7 @@ internal sealed class Failover
                 first.Message(this, candidate), candidate.Point)
             : new(FailoverVerdict.Allowed, $"{candidate.Copy.Node} is in sync", candidate.Point);
 
-    private bool HasEveryWrite(ObservedReplica? copy) => IsInSync && copy?.Node == record.Secondary;
+    private bool HasEveryWrite(ObservedReplica? copy) => copy is not null && record.IsInSync(copy.Node);
 
     private static FailoverDecision Refuse(string reason, RecoveryPoint point) => new(FailoverVerdict.Refused, reason, point);
 
@@ -536,7 +575,8 @@ internal sealed class Failover
         }
 
         return waitForPrimary is { } wait && (Primary.IsStalled || wait.Limit == LongWait)
-            ? $"{wait.Reason}. If {Primary.Node} does not recover, `{input.ForcedFailoverCommand}` gives up those writes"
+            ? $"{wait.Reason}. If {(WaitForPrimary() is null ? "that copy" : Primary.Node)} does not recover, "
+                + $"`{input.ForcedFailoverCommand}` gives up those writes"
             : hold!.Message(this, recorded);
     }
 

@@ -20,7 +20,7 @@ internal sealed class FailoverSteps(VolumeInput input, VolumeRecord record, Fail
     public VolumePlan Suspect()
     {
         TimeSpan recheck = verdict.Remaining < VolumePlanner.IdleRecheck ? verdict.Remaining : VolumePlanner.IdleRecheck;
-        VolumePlan plan = OpenSecondary() is { } open
+        VolumePlan plan = OpenSecondaries().FirstOrDefault() is { } open
             ? Act(VolumeState.PrimarySuspect, verdict.Reason, open)
             : Wait(VolumeState.PrimarySuspect, verdict.Reason, recheck);
         return plan with { Hold = failover.Waiting };
@@ -111,7 +111,12 @@ internal sealed class FailoverSteps(VolumeInput input, VolumeRecord record, Fail
     private VolumeAction[] Promotion() =>
         [.. Takeover.Started(primary), new VolumeAction.Promote(primary.Node, record.Term, failover.PromotionPoint())];
 
-    private VolumeAction[] Reopen() => [.. new[] { OpenPrimary(), OpenSecondary() }.OfType<VolumeAction>()];
+    private VolumeAction[] Reopen() => [.. OpenPrimary() is { } open ? OpenSecondaries().Prepend(open) : OpenSecondaries()];
+
+    /// <summary>Each copy in sync may be the best one. If there is none, each copy may be the one for a forced failover.</summary>
+    private IEnumerable<VolumeAction> OpenSecondaries() => record.Secondaries
+        .Where(copy => !failover.IsInSync || copy.State == SecondaryState.InSync)
+        .Select(copy => OpenSecondary(input.Observed(copy.Node))).OfType<VolumeAction>();
 
     /// <summary>A connected primary is open already. If its disk hangs, the call could delay checkpoints and requests.</summary>
     private VolumeAction.PreparePrimary? OpenPrimary()
@@ -127,39 +132,39 @@ internal sealed class FailoverSteps(VolumeInput input, VolumeRecord record, Fail
     };
 
     /// <summary>A secondary in sync must be open to take over, and started for a primary that waits to recover writes from it.</summary>
-    private VolumeAction? OpenSecondary()
+    private VolumeAction? OpenSecondary(ObservedReplica copy)
     {
-        if (verdict.Health is PrimaryHealth.Alive or PrimaryHealth.Suspect || secondary is not { IsAvailable: true, IsOpening: false })
+        if (verdict.Health is PrimaryHealth.Alive or PrimaryHealth.Suspect || copy is not { IsAvailable: true, IsOpening: false })
         {
             return null;
         }
 
         // A former primary may take over at its latest write. As a secondary it would need a checkpoint. An outdated copy only has to
         // be visible, for a forced failover. A former primary that lost power rejects every check until it becomes a secondary.
-        bool rejectsChecks = failover.State == VolumeState.TakingOver && secondary.MayMissWrites;
-        bool keepsRole = (input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint && !rejectsChecks)
+        bool hasRefused = failover.State == VolumeState.TakingOver && copy.Node == record.Secondary;
+        bool keepsRole = (input.Spec.EffectiveRecoveryPoint == RecoveryPoint.LastCheckpoint && !(hasRefused && copy.MayMissWrites))
             || verdict.Health is PrimaryHealth.Incomplete or PrimaryHealth.AwaitsBetterCopy;
-        if (!failover.IsInSync || (secondary.Role != Role.Secondary && keepsRole))
+        if (!failover.IsInSync || (copy.Role != Role.Secondary && keepsRole))
         {
-            return secondary.Role == Role.None || (failover.IsInSync && secondary.State == ReplicaState.Faulted)
-                ? new VolumeAction.FindReplica(record.Secondary)
+            return copy.Role == Role.None || (failover.IsInSync && copy.State == ReplicaState.Faulted)
+                ? new VolumeAction.FindReplica(copy.Node)
                 : null;
         }
 
         // A candidate that refused may have failed a flush, which only a reopen clears.
-        if (secondary.State is ReplicaState.Absent or ReplicaState.Faulted || failover.State == VolumeState.TakingOver)
+        if (copy.State is ReplicaState.Absent or ReplicaState.Faulted || hasRefused)
         {
-            return new VolumeAction.PrepareSecondary(record.Secondary, record.Term, record.Primary, MustExist: true);
+            return new VolumeAction.PrepareSecondary(copy.Node, record.Term, record.Primary, MustExist: true);
         }
 
         // A primary that has grown attaches only a secondary of its own size.
-        if (secondary.MustGrowFor(record) && secondary.IsSecondaryOf(record.Term))
+        if (copy.MustGrowFor(record) && copy.IsSecondaryOf(record.Term))
         {
-            return new VolumeAction.Grow(record.Secondary, record.Term, Role.Secondary);
+            return new VolumeAction.Grow(copy.Node, record.Term, Role.Secondary);
         }
 
-        return secondary.State == ReplicaState.Prepared && primary is { Answers: true, Suspended: true }
-            ? new VolumeAction.StartSecondary(record.Secondary, record.Term)
+        return copy.State == ReplicaState.Prepared && primary is { Answers: true, Suspended: true }
+            ? new VolumeAction.StartSecondary(copy.Node, record.Term)
             : null;
     }
 }

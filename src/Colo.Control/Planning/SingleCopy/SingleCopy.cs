@@ -12,8 +12,8 @@ internal static class SingleCopy
     /// <summary>Null: the volume needs its secondary, which is then brought in sync as usual.</summary>
     public static VolumePlan? Plan(VolumeInput input, VolumeRecord record, ObservedReplica primary)
     {
-        bool hasMoveToEnd = record.NextSecondary.Length > 0 || primary.Move is not null;
-        if (hasMoveToEnd || !Replacement.MayLeaveSecondary(record, primary))
+        // Membership removes further secondaries first.
+        if (record.NextSecondary.Length > 0 || record.OtherSecondaries.Count > 0 || !Replacement.MayLeaveSecondary(record, primary))
         {
             return null;
         }
@@ -62,7 +62,7 @@ internal static class SingleCopy
         {
             return input.Spec.Replicas > 1 ? plan : plan with
             {
-                Unapplied = plan.Unapplied ?? new(UnappliedSpec.NotSupported, $"spec.replicas must be 2 for a disk of the VM {input.Vm}"),
+                Unapplied = plan.Unapplied ?? new(UnappliedSpec.NotSupported, $"spec.replicas must be 2 or 3 for a disk of the VM {input.Vm}"),
             };
         }
 
