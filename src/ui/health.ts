@@ -3,12 +3,23 @@ import type { Copy, Node, Severity, Workload } from "./model";
 export type Tone = "bad" | "warn" | "good" | "idle";
 
 /** The worst first. */
-const TONES: Record<Severity, Tone> = { Bad: "bad", Warn: "warn", New: "warn", Idle: "idle", SingleCopy: "idle", Good: "good" };
+const TONES: Record<Severity, Tone> = {
+    Bad: "bad",
+    Warn: "warn",
+    Reduced: "warn",
+    New: "warn",
+    Idle: "idle",
+    SingleCopy: "idle",
+    Good: "good",
+};
 
 export const toneOf = ({ severity }: { severity: Severity }): Tone => TONES[severity];
 
-/** The phase does not show that reads fail. */
-export const stateOf = ({ phase, damage }: Workload): string => (damage && !["Faulted", "Deleting"].includes(phase) ? "Damaged" : phase);
+/** The phase shows neither that reads fail, nor that a third copy is missing. */
+export function stateOf({ phase, damage, severity }: Workload): string {
+    if (damage && !["Faulted", "Deleting"].includes(phase)) return "Damaged";
+    return severity === "Reduced" ? "Copy missing" : phase;
+}
 
 export const needsAttention = (workload: Workload): boolean => ["bad", "warn"].includes(toneOf(workload));
 

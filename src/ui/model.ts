@@ -1,6 +1,6 @@
 // The JSON of src/Colo.Cli/Ui/Views.cs.
 
-export type Severity = "Bad" | "Warn" | "New" | "Idle" | "SingleCopy" | "Good";
+export type Severity = "Bad" | "Warn" | "Reduced" | "New" | "Idle" | "SingleCopy" | "Good";
 
 export interface Overview {
     title: string;
@@ -24,6 +24,8 @@ export interface Workload {
     warnings: string[];
     /** Why reads of a volume fail. */
     damage?: string;
+    /** Why a Protected volume has fewer copies in sync than it wants. */
+    missingCopy?: string;
     next: string;
     actions: Action[];
 }

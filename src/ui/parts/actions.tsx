@@ -7,9 +7,9 @@ import { Badge, Command, Message } from "./basics";
 
 const EFFECTS: Record<string, string> = {
     "Take a snapshot": "The volume stays in use.",
-    "Switch over": "The two copies swap their roles. I/O pauses briefly.",
+    "Switch over": "The primary and a secondary swap their roles. I/O pauses briefly.",
     Stop: "The guest is asked to shut down, and is powered off after its shutdownTimeout.",
-    Migrate: "The guest moves to its other node, and keeps running.",
+    Migrate: "The guest moves to another node of its disks, and keeps running.",
 };
 
 interface Result {
@@ -38,7 +38,7 @@ export function Heading({ workload, kind }: { workload: Workload; kind: string }
                 ))}
             </div>
             <div class="state">
-                {[workload.message, ...workload.warnings].filter(Boolean).map((text) => (
+                {[workload.message, workload.missingCopy ?? "", ...workload.warnings].filter(Boolean).map((text) => (
                     <p key={text}>
                         <Message text={text} />
                     </p>
@@ -64,7 +64,7 @@ function Confirmation({ action, name, onClose }: { action: Action; name: string;
             <h2 id="action">
                 {action.label}: {name}
             </h2>
-            <p class="muted">{EFFECTS[action.label]} The command is:</p>
+            <p class="muted">{EFFECTS[action.label.replace(/ to .*/, "")]} The command is:</p>
             <Command text={action.command} />
             <div role="status">
                 {state === "running" && <p>Running. Closing this dialog does not stop it.</p>}

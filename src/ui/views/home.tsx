@@ -38,7 +38,7 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
                 <h1 aria-live="polite">{headline}</h1>
                 {detail && <p class="muted">{detail}</p>}
                 <div class="tallies">
-                    <Tally link="#/volumes" title="Protected volumes" all={overview.volumes.map(toneOf)} />
+                    <Tally link="#/volumes" title="Healthy volumes" all={overview.volumes.map(toneOf)} />
                     <Tally link="#/vms" title="Protected VMs" all={overview.vms.map(toneOf)} />
                     <Tally
                         link="#/nodes"
@@ -67,17 +67,19 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
 
 function verdictOf(overview: Overview, volumes: Workload[], vms: Workload[], otherProblems: number): Verdict {
     const down = volumes.filter((volume) => volume.severity === "Bad" && stateOf(volume) !== "Damaged").length;
-    const others = namesOf(volumes.length - down, vms.length);
+    const reduced = volumes.filter((volume) => volume.severity === "Reduced").length;
+    const others = namesOf(volumes.length - down - reduced, vms.length);
     if (down > 0) return ["bad", `${namesOf(down, 0)} down`, others && `Besides, ${others} not Protected.`];
     const damaged = volumes.filter((volume) => stateOf(volume) === "Damaged").length;
     if (damaged > 0) return ["bad", `${namesOf(damaged, 0)} damaged`, "Some blocks have no good copy, so reads of them fail."];
     if (others) return ["warn", `${others} not Protected`];
+    if (reduced > 0) return ["warn", `${namesOf(reduced, 0)} missing a copy`, "A failover is still possible."];
     if (otherProblems > 0) return ["warn", `${count(otherProblems, "risk")} to look at`];
     if (overview.hiddenClaims.length > 0) return ["idle", `You may not read the state of ${count(overview.hiddenClaims.length, "claim")}`];
     if (overview.volumes.length === 0)
         return ["idle", overview.namespace ? `There is no volume in ${overview.namespace}` : "There is no volume yet"];
     const single = overview.volumes.filter((volume) => volume.phase === "SingleCopy").length;
-    const copies = single ? `${namesOf(single, 0)} specified with a single copy.` : "Each volume has two copies in sync.";
+    const copies = single ? `${namesOf(single, 0)} specified with a single copy.` : "Each volume has all its copies in sync.";
     return ["good", single ? "Everything is as specified" : "Everything is safe", `${copies} Backups are not checked here.`];
 }
 
@@ -90,14 +92,14 @@ function namesOf(volumes: number, vms: number): string {
 function problemOf(kind: "volumes" | "vms", workload: Workload): Problem {
     const { id, namespace, name, next } = workload;
     const badge = stateOf(workload);
-    const message = (badge === "Damaged" && workload.damage) || workload.message;
+    const message = (badge === "Damaged" && workload.damage) || workload.missingCopy || workload.message;
     return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge, tone: toneOf(workload), message, next };
 }
 
 /** The risks of what is not Protected mostly follow from that, and its own page has them. */
 function risksOf(kind: "volumes" | "vms", workloads: Workload[]): Problem[] {
     return workloads
-        .filter((one) => !needsAttention(one))
+        .filter((one) => !needsAttention(one) || one.severity === "Reduced")
         .flatMap((one) => one.warnings.map((message): Problem => ({ ...problemOf(kind, one), badge: "Risk", tone: "warn", message })));
 }
 

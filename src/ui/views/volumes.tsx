@@ -29,10 +29,15 @@ export function Volumes({ volumes }: { volumes: Volume[] }): JSX.Element {
 }
 
 export function VolumeTable({ volumes }: { volumes: Volume[] }): JSX.Element {
-    const nodeOf = (volume: Volume, role: string): JSX.Element | string => {
-        const copy = volume.copies.find((one) => one.role === role);
-        const fault = !copy?.online ? " (offline)" : !copy.inSync ? " (behind)" : isDamaged(copy) ? " (damaged)" : "";
-        return copy ? <span class={`dot ${toneOfCopy(copy)}`}>{copy.node + fault}</span> : "–";
+    const nodesOf = (volume: Volume, role: string): JSX.Element | string => {
+        const nodes = volume.copies
+            .filter((copy) => copy.role === role)
+            .map((copy) => (
+                <div key={copy.node} class={`dot ${toneOfCopy(copy)}`}>
+                    {copy.node + (!copy.online ? " (offline)" : !copy.inSync ? " (behind)" : isDamaged(copy) ? " (damaged)" : "")}
+                </div>
+            ));
+        return nodes.length > 0 ? <div>{nodes}</div> : "–";
     };
     return (
         <Table
@@ -47,8 +52,8 @@ export function VolumeTable({ volumes }: { volumes: Volume[] }): JSX.Element {
                         <Badge text={stateOf(volume)} tone={toneOf(volume)} /> {volume.resync && `${Math.floor(volume.resync.percent)} %`}
                     </>
                 ),
-                Primary: (volume) => nodeOf(volume, "Primary"),
-                Secondary: (volume) => nodeOf(volume, "Secondary"),
+                Primary: (volume) => nodesOf(volume, "Primary"),
+                Secondary: (volume) => nodesOf(volume, "Secondary"),
                 Size: (volume) => size(volume.sizeBytes),
             }}
         />
