@@ -25,7 +25,7 @@ internal static class Refusals
         ("backup export", "on a cluster, use `backup import` and `snapshot export`"),
         ("local backup import", "`backup restore` and `backup export` read a local backup without an import"),
         ("local backup purge", "delete the backups with restic, or the directory of their repository"),
-        ("local nodes", "both nodes are this machine. `agents` shows their processes"),
+        ("local nodes", "all nodes are this machine. `agents` shows their processes"),
         ("local evacuate", "there is no third node for the copies. `switchover` moves a primary"),
         ("local site", "use `vm stop` and `down` before you switch this machine off, and `up` afterwards"),
         ("local standby", "only a cluster follows backups. Use `backup restore`"),

@@ -13,10 +13,10 @@ internal static class DamageCheck
     /// <summary>Omits the spec, so that one tenant's invalid spec does not prevent the check.</summary>
     public sealed record Volume(ObjectMetadata Metadata, ReplicatedVolumeStatus? Status = null);
 
-    public static IEnumerable<Finding> Of(InstalledObjects installation) =>
-        installation.Served.OrNull?.Contains(Type.Plural, StringComparer.Ordinal) == true
-            ? installation.Volumes.Value.Select(FaultOf).OfType<Finding>()
-            : [];
+    public static IEnumerable<Finding> Of(InstalledObjects installation) => VolumesOf(installation).Select(FaultOf).OfType<Finding>();
+
+    public static IEnumerable<Volume> VolumesOf(InstalledObjects installation) =>
+        installation.Served.OrNull?.Contains(Type.Plural, StringComparer.Ordinal) == true ? installation.Volumes.Value : [];
 
     private static Finding? FaultOf(Volume volume)
     {

@@ -54,6 +54,7 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.OfAgent(AgentChecks.KubeletDirectory)),
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.Registration()),
             .. Run("data", () => DamageCheck.Of(installation)),
+            .. Run("copies", () => CopiesCheck.Of(installation)),
             .. Run("schedules", () => ScheduleCheck.Of(installation)),
             .. Run("backups", () => BackupsCheck.Of(installation)),
             .. Run("standby", () => StandbyCheck.OfStandbys(installation)),

@@ -67,7 +67,7 @@ internal sealed class ClusterForecast(
         IsRemoved = node.Status.Removed,
         VmRoom = node.Status.VmRoom,
         Primaries = volumes.Count(volume => volume.Status?.CurrentPrimary == node.Metadata.Name),
-        Secondaries = volumes.Count(volume => volume.Status?.CurrentSecondary == node.Metadata.Name),
+        Secondaries = volumes.Count(volume => volume.Status?.Secondaries().Any(copy => copy.Node == node.Metadata.Name) == true),
         Pools = node.Status.Pools.ToDictionary(
             pool => pool.Name,
             pool => new PoolFacts(pool.RoomBytes, Healthy: pool.Fault is null) { SpareBytes = pool.FreeBytes - (pool.MinFreeBytes ?? 0) },

@@ -12,7 +12,7 @@ internal static class EvacuationStep
         string name = node.Metadata.Name;
         bool hasFinalizer = volume.HasFinalizer(node.Status.Finalizer);
         ReplicatedVolumeStatus status = volume.Status;
-        bool isRecorded = status.CurrentPrimary == name || status.CurrentSecondary == name;
+        bool isRecorded = status.Nodes().Contains(name);
         if (!isRecorded && !hasFinalizer && status.Replicas.All(r => r.Node != name))
         {
             return null;
@@ -20,14 +20,15 @@ internal static class EvacuationStep
 
         if (status.Resync is { } resync)
         {
-            string target = status is { SecondaryState: SecondaryState.InSync, NextSecondary: { } next } ? next : status.CurrentSecondary;
+            string target = status.Secondaries().FirstOrDefault(copy => copy.State == SecondaryState.Syncing)?.Node
+                ?? status.CurrentSecondary;
             return string.Create(CultureInfo.InvariantCulture, $"copying to {target}, {resync.Percent:0} %. ") + status.Message;
         }
 
         // Until the other copies are complete, the former one may be needed.
         if (!status.HasWantedCopies())
         {
-            return volume.Problem ?? $"{status.Phase}: {status.Message}";
+            return volume.Problem ?? MissingCopies.Describe(status);
         }
 
         if (!isRecorded)
@@ -44,18 +45,22 @@ internal static class EvacuationStep
             return $"the only copy must move. {detail}";
         }
 
-        if (status.CurrentSecondary == name)
+        if (status.CurrentPrimary != name)
         {
             return $"the secondary must move. {detail}";
         }
 
-        string other = status.CurrentSecondary;
-        return nodes.FirstOrDefault(n => n.Metadata.Name == other)?.Status switch
+        // An obstacle matters only if no secondary can take over.
+        string other = status.Candidates()
+            .FirstOrDefault(one => StatusOf(one) is { Removed: false, Excluded: false, Cordoned: false }, status.CurrentSecondary);
+        return StatusOf(other) switch
         {
             { Removed: true } => $"the primary cannot move, because {other} was removed. Stop its agent, or register it again",
             { Excluded: true } => $"the secondary must first leave {other}. {detail}",
             { Cordoned: true } => $"the primary cannot move, because {other} is cordoned. Run `kubectl uncordon {other}`",
             _ => $"the primary must move to {other}. {status.Message}",
         };
+
+        ColoNodeStatus? StatusOf(string one) => nodes.FirstOrDefault(n => n.Metadata.Name == one)?.Status;
     }
 }

@@ -8,6 +8,9 @@ internal enum Severity
     Bad,
     Warn,
 
+    /// <summary>It can fail over, but has fewer copies than wanted.</summary>
+    Reduced,
+
     /// <summary>It has no data to lose yet.</summary>
     New,
     Idle,

@@ -7,7 +7,7 @@ namespace Colo.Cli.Setup;
 
 internal static class AgentCommands
 {
-    private static readonly Argument<string> Node = new("node") { Description = "Either node-a or node-b" };
+    private static readonly Argument<string> Node = new("node") { Description = "One of node-a, node-b or node-c" };
 
     public static Command[] Create() => [List(), Start(), Stop(), Logs(), Control()];
 
@@ -87,7 +87,7 @@ internal static class AgentCommands
 
     private static Command Logs()
     {
-        Argument<string> whose = new("process") { Description = "One of node-a, node-b or control", DefaultValueFactory = _ => "control" };
+        Argument<string> whose = new("process") { Description = "A node, or control", DefaultValueFactory = _ => "control" };
         Option<bool> follow = new("--follow", "-f") { Description = "Keep printing new lines" };
         Option<int> lines = new("--lines", "-n")
         {

@@ -24,12 +24,12 @@ internal static class UpCommand
         Option<bool> restart = new("--restart-agents") { Description = "Restart agents that exit" };
         Option<Duration> timeout = new("--timeout")
         {
-            Description = "How long to wait until every volume and VM is Protected",
+            Description = "How long to wait until every volume has its copies, and every VM is Protected",
             HelpName = "30s",
             DefaultValueFactory = _ => Duration.FromSeconds(60),
             CustomParser = CommonOptions.ParseTimeout,
         };
-        Command command = new("up", "Start two agents and a control loop, and bring up what the manifests describe")
+        Command command = new("up", "Start two or three agents and a control loop, and bring up what the manifests describe")
         {
             files, foreground, restart, timeout,
         };
@@ -81,9 +81,9 @@ internal static class UpCommand
         if (await WaitCommand.UntilAsync(local, one: null, HasEnded, timeout, token) is not { } ready)
         {
             string reasons = string.Concat((await local.Volumes.ListAsync(null, token)).Where(v => !v.Status.HasWantedCopies())
-                .Select(v => $"{v.Name} is {v.Status.Phase}: {v.Status.Message}{Environment.NewLine}"));
+                .Select(v => $"{v.Name} is {MissingCopies.Describe(v.Status)}{Environment.NewLine}"));
             throw new CommandException(ExitCode.TimedOut,
-                $"{reasons}not every volume is Protected after {new Duration(timeout)}. It continues in the background: "
+                $"{reasons}not every volume has its copies in sync after {new Duration(timeout)}. It continues in the background: "
                 + $"coloctl local status --dir {local.Layout.Root}");
         }
 

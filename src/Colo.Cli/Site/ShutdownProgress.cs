@@ -55,7 +55,7 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
         }
 
         volumes = await ListVolumesAsync(token);
-        return !volumes.Any(volume => IsCatchingUp(volume.Status) || HasGuest(volume));
+        return !volumes.Any(volume => (IsBehind(volume) && IsCatchingUp(volume.Status)) || HasGuest(volume));
     }
 
     /// <returns>The exit code.</returns>
@@ -73,7 +73,8 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
         ListedVolume[] behind = [.. (volumes ?? []).Where(IsBehind)];
         foreach (ListedVolume volume in behind)
         {
-            Console.WriteLine($"The volume {volume.Namespace}/{volume.Name} is not in sync: {Printable.Of(volume.Status.Message)}");
+            string reason = MissingCopies.In(volume.Status) ?? volume.Status.Message;
+            Console.WriteLine($"The volume {volume.Namespace}/{volume.Name} is not in sync: {Printable.Of(reason)}");
         }
 
         if (forced.Length > 0)
@@ -112,12 +113,16 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
 
     /// <summary>A volume that has never served has nothing to lose.</summary>
     private static bool IsBehind(ListedVolume volume) =>
-        volume is { Status: { Initialized: true, SecondaryState: not SecondaryState.InSync }, Volume.Spec.Replicas: not 1 };
+        volume is { Status.Initialized: true, Volume.Spec.Replicas: var wanted } && 1 + volume.Status.Candidates().Count() < wanted;
 
     /// <summary>A copy whose node is offline does not catch up, and the wait would drain the battery.</summary>
-    private static bool IsCatchingUp(ReplicatedVolumeStatus status) =>
-        status is { Initialized: true, SecondaryState: SecondaryState.Stale or SecondaryState.Syncing, Replicas: [_, _, ..] }
-        && status.Replicas.All(replica => replica is { Online: true, Error: null });
+    private static bool IsCatchingUp(ReplicatedVolumeStatus status)
+    {
+        return Works(status.CurrentPrimary)
+            && status.Secondaries().Any(copy => copy.State is SecondaryState.Stale or SecondaryState.Syncing && Works(copy.Node));
+
+        bool Works(string node) => status.Replicas.Any(replica => replica.Node == node && replica is { Online: true, Error: null });
+    }
 
     /// <summary>The QEMU of a guest that was powered off may still write.</summary>
     private bool HasGuest(ListedVolume volume) => volume.Status.GuestConnected == true

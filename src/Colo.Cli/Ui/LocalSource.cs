@@ -34,7 +34,7 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
     private async Task<(ReplicatedVolume[], IReadOnlyList<ProtectedVirtualMachine>, NodeView[])> ReadAllAsync(CancellationToken token) => (
         [.. (await local.Volumes.ListAsync(null, token)).Select(volume => volume.Readable())],
         await local.Vms.ListAsync(null, token),
-        await Task.WhenAll(LocalState.NodeNames.Select(node => ViewOfAsync(node, token))));
+        await Task.WhenAll(LocalState.LoadRequired(local.Layout).Nodes.Select(node => ViewOfAsync(node, token))));
 
     private async Task<NodeView> ViewOfAsync(string node, CancellationToken token)
     {

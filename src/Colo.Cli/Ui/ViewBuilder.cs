@@ -33,7 +33,9 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         // A VM's disks follow the VM. With --to, a second click does not switch back.
         if (phase == VolumePhase.Protected && vm is null)
         {
-            actions.Add(new("Switch over", complete(["switchover", name, $"--to={status.CurrentSecondary}"], @namespace)));
+            string[] targets = [.. status.Candidates().Where(node => node != status.NextSecondary).Order(StringComparer.Ordinal)];
+            actions.AddRange(targets.Select(node => new ActionView(
+                targets.Length > 1 ? $"Switch over to {node}" : "Switch over", complete(["switchover", name, $"--to={node}"], @namespace))));
         }
 
         return new(
@@ -44,6 +46,7 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
             ActionView.CommandOf(complete(["status", name], @namespace)), actions)
         {
             Damage = DataDamage.FailsReads(status) ? DataDamage.In(status)!.Message : null,
+            MissingCopy = MissingCopies.In(status),
             IsCatchingUp = notice is not null && phase == VolumePhase.Provisioning && status.Fill is { Step: not FillStep.Failed }
                 && (status.SecondaryState == SecondaryState.InSync || volume.Spec.Replicas == 1),
         };
@@ -81,10 +84,10 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
     [
         .. from replica in status.Replicas
            let role = replica.Node == status.CurrentPrimary ? Role.Primary
-               : replica.Node == status.CurrentSecondary ? Role.Secondary
+               : status.Nodes().Contains(replica.Node) && replica.Node != status.NextSecondary ? Role.Secondary
                : Role.None
            where role != Role.None || replica.Node == status.NextSecondary
-           orderby role == Role.None, role != Role.Primary
+           orderby role == Role.None, role != Role.Primary, replica.Node
            select new CopyView(replica.Node, role, replica.State, replica.Online, replica.InSync, replica.Checksums),
     ];
 

@@ -58,6 +58,11 @@ internal static class CheckpointsOnRequest
             return $"{name} is the volume of a claim, which keeps every acknowledged write and takes no checkpoints";
         }
 
+        if (volume.Spec.Replicas > 2)
+        {
+            return $"{name} has three copies, and checkpoints need exactly two. Set spec.replicas to 2 first";
+        }
+
         // The checkpoint would be refused, so the spec stays as it is.
         return status.Phase == VolumePhase.Protected ? null : $"{name} is {status.Phase}: {Printable.Of(status.Message)}";
     }

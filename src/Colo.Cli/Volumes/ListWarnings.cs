@@ -18,6 +18,7 @@ internal static class ListWarnings
         {
             foreach (IGrouping<string?, string> cause in volumes
                 .GroupBy(volume => DataDamage.In(volume.Status)?.Message, nameOf, StringComparer.Ordinal)
+                .Concat(volumes.GroupBy(CopiesWarning, nameOf, StringComparer.Ordinal))
                 .Concat(volumes.Where(volume => volume.Status.CurrentSecondary.Length > 0)
                     .GroupBy(volume => StatusView.ControlPlaneWarning(volume.Status), nameOf, StringComparer.Ordinal))
                 .Concat(volumes.GroupBy(StandbyWarning, nameOf, StringComparer.Ordinal))
@@ -30,6 +31,9 @@ internal static class ListWarnings
             }
         },
         Width);
+
+    private static string? CopiesWarning(ListedVolume volume) =>
+        MissingCopies.In(volume.Status) is { } missing ? $"It can fail over, but has fewer copies than wanted: {missing}" : null;
 
     /// <summary>The condition's message names its volume, so it would be repeated for each.</summary>
     private static string? StandbyWarning(ListedVolume volume) => StandbyNotice.SupersededIn(volume.Status) is { } superseded

@@ -28,8 +28,8 @@ internal static class RequestCommands
 
     public static Command SwitchOver(Mode mode)
     {
-        Option<string?> to = new("--to") { Description = "The new primary (default: the current secondary)", HelpName = "NODE" };
-        Command command = new("switchover", "Swap primary and secondary without losing a write") { to };
+        Option<string?> to = new("--to") { Description = "The new primary (default: the first secondary)", HelpName = "NODE" };
+        Command command = new("switchover", "Swap the primary and a secondary without losing a write") { to };
         return Complete(
             mode, command,
             (target, token) => target.RunAsync(VolumeRequest.SwitchOver(target.Parsed.GetValue(to) ?? SecondaryOf(target)), token));
@@ -49,7 +49,7 @@ internal static class RequestCommands
             HelpName = "UID",
         };
         Command command =
-            new("failover", "Promote the secondary if it is in sync. If both nodes are up, use switchover") { point, force, accept };
+            new("failover", "Promote a secondary that is in sync. If the primary is up, use switchover") { point, force, accept };
         command.Refuse(
             result => result.IsOn(force) != result.GetResult(accept) is not null,
             "--force and --accept-data-loss UID must be used together. They discard acknowledged writes of that volume");
@@ -65,7 +65,7 @@ internal static class RequestCommands
     public static Command Resync(Mode mode)
     {
         Option<string> node = new("--node") { Description = "The node that gets a new copy", HelpName = "NODE", Required = true };
-        Command command = new("resync", "Fully resync a replica. The volume is not protected meanwhile") { node };
+        Command command = new("resync", "Fully resync a replica. The volume lacks that copy meanwhile") { node };
         return Complete(mode, command, (target, token) => target.RunAsync(VolumeRequest.Resync(target.Parsed.GetValue(node)!), token));
     }
 

@@ -65,7 +65,7 @@ public static class StatusView
         if (status.Verify is { } verify)
         {
             string last = verify.LastCompleted is { } at ? $" (last complete {Age.Ago(now - at)})" : "";
-            Section(console, "Verify", SafeText.Of(VerifyOutcome.Describe(verify) + last));
+            Section(console, "Verify", SafeText.Of(VerifyOutcome.Describe(status) + last));
         }
 
         if (VerifyOutcome.Undecided(status) is { } undecided)
@@ -127,6 +127,7 @@ public static class StatusView
         Pair(grid, "UID", volume.DataUid);
         Pair(grid, "Phase", status.Phase.ToString(), PhaseStyle(status.Phase, status));
         Pair(grid, "Reason", status.Message);
+        Pair(grid, "Missing copy", MissingCopies.In(status), new(Color.Yellow));
         Pair(grid, "Standby", StandbyNotice.Of(volume.Metadata));
         Pair(grid, "Superseded", StandbyNotice.SupersededIn(status)?.Message, new(Color.Red));
         Pair(grid, "Warning", ControlPlaneWarning(status), new(Color.Yellow));
@@ -166,13 +167,14 @@ public static class StatusView
 
         foreach (ReplicaStatus replica in status.Replicas)
         {
-            bool recordedStale = !replica.InSync && status.CurrentSecondary == replica.Node;
+            SecondaryState? recorded = status.Secondaries().FirstOrDefault(copy => copy.Node == replica.Node)?.State;
+            bool recordedStale = !replica.InSync && recorded is not null;
             table.AddRow(
                 SafeText.Of(replica.Node),
                 SafeText.Of(replica.Role.ToString()),
                 SafeText.Of(replica.State, replica.Online ? Style.Plain : new Style(Color.Red)),
                 YesNo(replica.Online),
-                recordedStale ? SafeText.Of(status.SecondaryState.ToString(), new Style(Color.Yellow)) : YesNo(replica.InSync),
+                recordedStale ? SafeText.Of($"{recorded}", new Style(Color.Yellow)) : YesNo(replica.InSync),
                 SafeText.Of(replica.Term == 0 ? "-" : replica.Term.ToString(CultureInfo.InvariantCulture)),
                 SafeText.Of(replica.LastSeen is { } seen ? Age.Ago(now - seen) : "never"));
         }
@@ -333,10 +335,11 @@ public static class StatusView
         _ => Style.Plain,
     };
 
-    /// <summary>A volume whose reads fail is never shown as healthy.</summary>
+    /// <summary>A volume whose reads fail, or that lacks a copy, is never shown as healthy.</summary>
     public static Style PhaseStyle(VolumePhase phase, ReplicatedVolumeStatus status) => new(
         Severities.Of(DataDamage.FailsReads(status) ? VolumePhase.Faulted : phase) switch
         {
+            Severity.Good when MissingCopies.In(status) is not null => Color.Yellow,
             Severity.Good or Severity.SingleCopy => Color.Green,
             Severity.Bad => Color.Red,
             Severity.New or Severity.Idle => Color.Grey,

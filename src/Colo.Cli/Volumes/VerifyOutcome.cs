@@ -7,7 +7,7 @@ namespace Colo.Cli.Volumes;
 
 internal static class VerifyOutcome
 {
-    public const string Help = "Compare both copies while the guest runs, and repair them. Exits with 5 if they differed or were damaged";
+    public const string Help = "Compare the copies while the guest runs, and repair them. Exits with 5 if they differed or were damaged";
 
     public static Option<BlockChoice?> KeepOption()
     {
@@ -17,8 +17,10 @@ internal static class VerifyOutcome
         return keep;
     }
 
-    public static string Describe(VerifyStatus verify)
+    public static string Describe(ReplicatedVolumeStatus status)
     {
+        VerifyStatus verify = status.Verify!;
+        string equal = status.CopiesInSync > 2 ? "all copies are equal" : "both copies are equal";
         string percent = verify.Percent.ToString("0", CultureInfo.InvariantCulture);
         string? different = verify.DifferentBytes.Bytes == 0 ? null : $"{verify.DifferentBytes.ToDisplayString()} differed";
         string? repaired = verify.RepairedBytes is { } bytes ? $"{bytes.ToDisplayString()} were damaged on one copy" : null;
@@ -27,10 +29,10 @@ internal static class VerifyOutcome
         {
             VerifyState.Running when isChoice => "the choice is being applied",
             VerifyState.Running => Join(", ", $"{percent} % {(verify.SingleCopy == true ? "read" : "compared")}", different, repaired),
-            VerifyState.Completed when IsClean(verify) => verify.SingleCopy == true ? "the only copy is intact" : "both copies are equal",
+            VerifyState.Completed when IsClean(verify) => verify.SingleCopy == true ? "the only copy is intact" : equal,
             VerifyState.Completed => Join(
                 ". ", different is null ? null : $"{different} and were copied from the primary",
-                repaired is null ? null : $"{repaired} and were repaired from the other", verify.Message),
+                repaired is null ? null : $"{repaired} and were repaired from another", verify.Message),
             _ when isChoice => $"the choice was not completed, and can be repeated: {verify.Message}",
             _ => Join(". ", $"{verify.State} at {percent} %: {verify.Message}", different, repaired),
         };
@@ -41,10 +43,10 @@ internal static class VerifyOutcome
         VerifyStatus ended = status.Verify!;
         if (ended.State != VerifyState.Completed)
         {
-            throw new CommandException(ExitCode.Failed, $"verify of {volume}: {Describe(ended)}");
+            throw new CommandException(ExitCode.Failed, $"verify of {volume}: {Describe(status)}");
         }
 
-        Console.WriteLine(Printable.Of($"verify of {volume}: {Describe(ended)}"));
+        Console.WriteLine(Printable.Of($"verify of {volume}: {Describe(status)}"));
         if (VerifyId.ChoiceOf(ended.Id) is not null)
         {
             return ExitCode.Ok;

@@ -35,9 +35,9 @@ internal static class VerifyWatch
                     $"verify of {name}: it started, but the status does not show it. See `{installation.Mode.Command} events`");
             }
 
-            if (verify.State == VerifyState.Running && VerifyOutcome.Describe(verify) != printed)
+            if (verify.State == VerifyState.Running && VerifyOutcome.Describe(now.Status) != printed)
             {
-                await Console.Error.WriteLineAsync(Printable.Of($"{volume.Name}: {printed = VerifyOutcome.Describe(verify)}"));
+                await Console.Error.WriteLineAsync(Printable.Of($"{volume.Name}: {printed = VerifyOutcome.Describe(now.Status)}"));
             }
 
             return verify.State == VerifyState.Running ? null : now.Status;

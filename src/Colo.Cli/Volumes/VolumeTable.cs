@@ -54,9 +54,9 @@ internal static class VolumeTable
     [
         new("PHASE", v => Phase(v)?.ToString() ?? "Unreadable", v => StatusView.PhaseStyle(Phase(v) ?? VolumePhase.Faulted, v.Status)),
         new("PRIMARY", v => Primary(v.Status)),
-        new("SECONDARY", v => v.Status.CurrentSecondary),
+        new("SECONDARY", v => string.Join(',', v.Status.Secondaries().Select(copy => copy.Node))),
         new("SYNC", v => v.Volume is null ? "" : Sync(v.Status),
-            v => new Style(v.Status.SecondaryState == SecondaryState.InSync ? Color.Green : Color.Yellow)),
+            v => new(v.Status.Phase == VolumePhase.Protected && v.Status.HasWantedCopies() ? Color.Green : Color.Yellow)),
         new("CHECKPOINT", v => v.Status.Checkpoint?.LastTime is { } last ? Age.Span(now - last) : "-"),
         new("SIZE", v => (v.Status.Size ?? v.Volume?.Spec.Size)?.ToString() ?? ""),
         new("AGE", v => v.Created is { } created ? Age.Span(now - created) : ""),
@@ -70,9 +70,13 @@ internal static class VolumeTable
             ? status.CurrentPrimary
             : $"{status.CurrentPrimary}->{status.TargetPrimary}";
 
-    private static string Sync(ReplicatedVolumeStatus status) => status.Resync is { } resync
-        ? string.Create(CultureInfo.InvariantCulture, $"{status.SecondaryState} {resync.Percent:0} %")
-        : status.SecondaryState.ToString();
+    /// <summary>Names a state once if all secondaries have it, and otherwise in their order.</summary>
+    private static string Sync(ReplicatedVolumeStatus status)
+    {
+        SecondaryState[] states = [status.SecondaryState, .. (status.OtherSecondaries ?? []).Select(copy => copy.State)];
+        string text = string.Join(',', states.All(state => state == states[0]) ? states[..1] : states);
+        return status.Resync is { } resync ? string.Create(CultureInfo.InvariantCulture, $"{text} {resync.Percent:0} %") : text;
+    }
 
     private static string Pods(VolumeClaim? claim) => claim switch
     {

@@ -11,7 +11,7 @@ internal static class WaitCommand
     {
         Argument<string?> volume = mode.IsLocal ? mode.Volume(ifOmitted: "all volumes") : mode.Volume();
         Option<VolumePhase?> phase =
-            CommonOptions.Choice<VolumePhase>("The phase to wait for (default: Protected, or SingleCopy with one copy)", "--for");
+            CommonOptions.Choice<VolumePhase>("The phase to wait for (default: until all wanted copies are in sync)", "--for");
         Option<string?> primary = new("--primary") { Description = "Also wait until this node serves as primary", HelpName = "NODE" };
         Option<bool> serving = new("--serving") { Description = "Wait for a serving primary only, whatever the phase" };
         Command command = new("wait", "Wait until a volume has reached a phase") { volume, phase, primary, serving };
@@ -31,14 +31,14 @@ internal static class WaitCommand
         });
     }
 
-    /// <summary>Prints each change of a phase.</summary>
+    /// <summary>Prints each change of a phase, and the loss or return of a third copy.</summary>
     /// <param name="one">Null means all volumes.</param>
     /// <returns>Null after the timeout.</returns>
     public static Task<IReadOnlyList<ListedVolume>?> UntilAsync(
         IInstallation installation, ListedVolume? one, Func<ReplicatedVolumeStatus, bool> isReached, TimeSpan timeout,
         CancellationToken token)
     {
-        Dictionary<string, VolumePhase?> printed = new(StringComparer.Ordinal);
+        Dictionary<string, (VolumePhase?, bool)> printed = new(StringComparer.Ordinal);
         return installation.UntilAsync(LookAsync, timeout, token);
 
         async Task<IReadOnlyList<ListedVolume>?> LookAsync()
@@ -46,15 +46,17 @@ internal static class WaitCommand
             IReadOnlyList<ListedVolume> volumes = one is null ? await installation.Volumes.ListAsync(installation.Namespace, token)
                 : await installation.Volumes.FindAsync(one.Namespace, one.Name, token) is { } found ? [found]
                 : throw new CommandException(ExitCode.Failed, $"{one.Name} was deleted meanwhile");
-            foreach (ListedVolume volume in volumes.Where(v => printed.GetValueOrDefault(v.Name) != v.Status.Phase))
+            foreach (ListedVolume volume in volumes.Where(v => printed.GetValueOrDefault(v.Name) != StageOf(v.Status)))
             {
-                printed[volume.Name] = volume.Status.Phase;
-                await Console.Error.WriteLineAsync(Printable.Of($"{volume.Name}: {volume.Status.Phase}: {volume.Status.Message}"));
+                printed[volume.Name] = StageOf(volume.Status);
+                await Console.Error.WriteLineAsync(Printable.Of($"{volume.Name}: {MissingCopies.Describe(volume.Status)}"));
             }
 
             return volumes.Count == 0 ? throw new CommandException(ExitCode.Usage, "there is no volume")
                 : volumes.All(volume => isReached(volume.Status)) ? volumes
                 : null;
         }
+
+        static (VolumePhase?, bool) StageOf(ReplicatedVolumeStatus status) => (status.Phase, MissingCopies.In(status) is null);
     }
 }

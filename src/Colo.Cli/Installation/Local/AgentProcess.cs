@@ -31,7 +31,7 @@ public sealed class AgentProcess(LocalLayout layout, LocalAgent agent)
 
             // The user owns this machine, and may serve images on it.
             "--source-allow", "127.0.0.0/8,::1/128",
-            .. state.Nodes.Where(node => node != agent.Node)
+            .. LocalState.NodeNames.Where(node => node != agent.Node)
                 .SelectMany(peer => new[] { "--peer-address", $"{peer}=unix:{layout.ReplicationSocket(peer)}" }),
             .. state.Pools.SelectMany(pool => new[] { "--pool", $"{pool}={layout.Pool(agent.Node, pool)}" }),
         ];

@@ -74,7 +74,7 @@ public sealed class ControlLoop : IDisposable
                 AwaitedByRevert = fill => snapshots.AwaitedByRevert(volume.Uid, fill),
             };
             loops.Add(volume.Name, loop);
-            snapshots.Add(loop);
+            snapshots.Add(loop, [.. state.Nodes]);
         }
 
         running.AddRange(loops.Values.Select(loop => loop.RunAsync(token)));

@@ -23,7 +23,7 @@ internal static class LocalSetup
 
         // Another `up` may have added a volume meanwhile.
         LocalState? known = LocalState.Load(layout);
-        if (known is null && layout.FindVolumeFile(state.Nodes) is { } leftover)
+        if (known is null && layout.FindVolumeFile(LocalState.NodeNames) is { } leftover)
         {
             // New volumes would be empty, under the sockets of the former ones.
             throw new CommandException(ExitCode.Failed,
@@ -71,7 +71,7 @@ internal static class LocalSetup
             throw;
         }
 
-        // The loop runs even if an agent has failed, so that the other node can take over.
+        // The loop runs even if an agent has failed, so that another node can take over.
         if (foreground)
         {
             failures.ForEach(Console.Error.WriteLine);
@@ -95,16 +95,17 @@ internal static class LocalSetup
             throw new CommandException(ExitCode.Usage, untrusted);
         }
 
-        HashSet<int> taken = [];
-        IReadOnlyList<LocalAgent> agents = known?.Agents ?? [.. LocalState.NodeNames.Select(n => new LocalAgent(n, FreePort.Find(taken)))];
+        IReadOnlyList<ReplicatedVolume> given = LocalVmDisks.VolumesOf(manifests, known);
+        IReadOnlyList<LocalAgent> agents = AgentsFor(given, known?.Agents ?? []);
+        string[] nodes = [.. agents.Select(agent => agent.Node)];
         List<LocalVolume> volumes = [.. known?.Volumes ?? []];
-        foreach (ReplicatedVolume volume in LocalVmDisks.VolumesOf(manifests, known))
+        foreach (ReplicatedVolume volume in given)
         {
-            Check(volume);
+            Check(volume, nodes);
             int at = volumes.FindIndex(v => v.Name == volume.Metadata.Name);
             if (at < 0)
             {
-                if (PoolFileLimit.RefusalOf(layout, volume.Spec) is { } refusal)
+                if (PoolFileLimit.RefusalOf(layout, nodes, volume.Spec) is { } refusal)
                 {
                     throw new CommandException(ExitCode.Usage, $"{volume.Metadata.Name}: {refusal}");
                 }
@@ -144,6 +145,14 @@ internal static class LocalSetup
         }.WithSecrets(known, manifests.Secrets);
     }
 
+    /// <summary>An agent stays when no volume needs it any more.</summary>
+    private static List<LocalAgent> AgentsFor(IEnumerable<ReplicatedVolume> volumes, IReadOnlyList<LocalAgent> known)
+    {
+        HashSet<int> taken = [.. known.Select(agent => agent.MetricsPort)];
+        int count = volumes.Select(volume => volume.Spec.Replicas).Append(2).Max();
+        return [.. known, .. LocalState.NodeNames.Take(count).Skip(known.Count).Select(node => new LocalAgent(node, FreePort.Find(taken)))];
+    }
+
     private static List<LocalVm> MergeVms(List<LocalVm> vms, IEnumerable<ProtectedVirtualMachine> manifests, List<LocalVolume> volumes)
     {
         foreach (ProtectedVirtualMachine vm in manifests)
@@ -165,7 +174,7 @@ internal static class LocalSetup
         return vms;
     }
 
-    private static void Check(ReplicatedVolume volume)
+    private static void Check(ReplicatedVolume volume, string[] nodes)
     {
         if (volume.Metadata.Name == LocalLayout.ControlName)
         {
@@ -175,7 +184,7 @@ internal static class LocalSetup
 
         try
         {
-            Placement.Choose(volume.Spec.Placement, LocalState.NodeNames);
+            Placement.Choose(volume.Spec.Placement, nodes);
         }
         catch (PlacementException e)
         {

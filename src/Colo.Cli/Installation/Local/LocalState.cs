@@ -28,7 +28,8 @@ public sealed record LocalVolume(string Uid, ReplicatedVolume Manifest, VolumeIn
 /// <summary>The content of state.json. It is replaced atomically and survives a power cut.</summary>
 public sealed record LocalState(IReadOnlyList<LocalAgent> Agents, IReadOnlyList<LocalVolume> Volumes, bool RestartAgents)
 {
-    public static IReadOnlyList<string> NodeNames { get; } = ["node-a", "node-b"];
+    /// <summary>The last one gets an agent with the first volume that has three copies.</summary>
+    public static IReadOnlyList<string> NodeNames { get; } = ["node-a", "node-b", "node-c"];
 
     public IReadOnlyList<LocalVm> Vms { get; init; } = [];
 

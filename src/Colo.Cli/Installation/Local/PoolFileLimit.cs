@@ -6,8 +6,8 @@ namespace Colo.Cli.Installation.Local;
 internal static class PoolFileLimit
 {
     /// <summary>Returns why the pools cannot hold a disk of this size, or null.</summary>
-    public static string? RefusalOf(LocalLayout layout, ReplicatedVolumeSpec spec) => (
-        from node in LocalState.NodeNames
+    public static string? RefusalOf(LocalLayout layout, IEnumerable<string> nodes, ReplicatedVolumeSpec spec) => (
+        from node in nodes
         let pool = layout.Pool(node, spec.StoragePool)
         let maxBytes = Measure(pool) / VolumeRules.GrainBytes * VolumeRules.GrainBytes
         where maxBytes > 0 && spec.Size.Bytes > maxBytes

@@ -85,6 +85,7 @@ public sealed class VmLoop(
                     CurrentPrimary = record.Primary,
                     CurrentSecondary = record.Secondary,
                     SecondaryState = record.SecondaryState,
+                    OtherSecondaries = record.OtherSecondaries,
                     Term = record.Term,
                     RecordRollbackTerm = record.RollbackTerm,
                     RecordFill = record.Fill,

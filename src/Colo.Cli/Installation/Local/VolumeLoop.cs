@@ -163,7 +163,7 @@ public sealed class VolumeLoop
 
         VolumeOutcome outcome = await reconciler.ExecuteAsync(request, decision, token);
 
-        ChangeHolders(known => known.Except(outcome.Deleted.Where(node => node != outcome.Seen.Record?.Secondary)));
+        ChangeHolders(known => known.Except(outcome.Deleted.Where(node => outcome.Seen.Record?.ReplicatesTo(node) != true)));
         Publish(outcome.Status, outcome.Seen, outcome.Events);
         Settle(request.Intent, outcome.Settled);
         return outcome;

@@ -24,7 +24,7 @@ internal sealed partial class LocalSnapshots(
     private readonly ConcurrentDictionary<string, (SnapshotLocation Location, long At)> offers = new(StringComparer.Ordinal);
 
     /// <summary>Add all volumes before any other call.</summary>
-    public void Add(VolumeLoop volume) => loops.Add(new(layout, volume, store, agents));
+    public void Add(VolumeLoop volume, IReadOnlyList<string> nodes) => loops.Add(new(layout, volume, store, agents, nodes));
 
     public IEnumerable<Task> Start(CancellationToken token) => [.. loops.Select(loop => loop.RunAsync(token))];
 

@@ -4,7 +4,7 @@ using Colo.Control;
 namespace Colo.Cli.Installation.Local;
 
 /// <summary>Fetches and removes the snapshots of one local volume in a loop.</summary>
-internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, SnapshotStore store, IAgents agents)
+internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, SnapshotStore store, IAgents agents, IReadOnlyList<string> nodes)
 {
     private static readonly TimeSpan BusyPause = TimeSpan.FromMilliseconds(250), IdlePause = TimeSpan.FromSeconds(1);
 
@@ -27,7 +27,7 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
         while (true)
         {
             IReadOnlyList<LocalSnapshot> own = Own;
-            VolumeSnapshots seen = await Reconciler.ReconcileAsync([.. own.Select(s => s.AsWanted())], LocalState.NodeNames, token);
+            VolumeSnapshots seen = await Reconciler.ReconcileAsync([.. own.Select(s => s.AsWanted())], nodes, token);
             foreach (string failure in own.Count > 0 || seen.Bug is not null ? seen.Failures : [])
             {
                 volume.Events.Add(new("SnapshotFailed", failure, IsWarning: true));
@@ -49,7 +49,7 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
     public void Wake() => wake.Release();
 
     public Task<VolumeSnapshots> ObserveAsync(CancellationToken token) =>
-        Reconciler.ObserveAsync([.. Own.Select(snapshot => snapshot.AsWanted())], LocalState.NodeNames, token);
+        Reconciler.ObserveAsync([.. Own.Select(snapshot => snapshot.AsWanted())], nodes, token);
 
     /// <summary>The snapshots as a cluster would show them.</summary>
     public async Task<IReadOnlyList<ReplicatedVolumeSnapshot>> ListAsync(CancellationToken token)
