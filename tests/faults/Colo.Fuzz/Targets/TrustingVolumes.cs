@@ -88,10 +88,7 @@ internal sealed class TrustingVolumes(AgentOptions options) : IReplicaRegistry
         VolumeRef volume, PeerSpec? peer, ResyncMode resync, bool wait, CancellationToken token) =>
         StartAsync(volume, peer, resync, token);
 
-    public Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, CancellationToken token) => Answer(volume);
-
-    public Task<VolumeStatus> MoveSecondaryAsync(VolumeRef volume, MoveStep step, PeerSpec? peer, CancellationToken token) =>
-        Answer(volume);
+    public Task<VolumeStatus> DetachSecondaryAsync(VolumeRef volume, string node, CancellationToken token) => Answer(volume);
 
     public Task ReleaseAsync(VolumeRef volume, CancellationToken token) => Answer(volume);
 

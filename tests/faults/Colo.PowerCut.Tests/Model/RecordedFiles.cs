@@ -97,6 +97,9 @@ public sealed partial class RecordedFiles
             case "statx" when call.Succeeded && FileOf(a[0]) is { } file && Modified().Match(a[^1]) is { Success: true } time:
                 file.ChangedTimes.Add((call.End, (Number(time.Groups["s"].Value) * 1_000_000_000) + Number(time.Groups["n"].Value)));
                 break;
+            case "syncfs":
+                // After a crash, the agent calls it only to learn of a failed writeback. It must not rely on it for durability.
+                break;
             default:
                 RefuseWhatIsNotModelled(call);
                 break;

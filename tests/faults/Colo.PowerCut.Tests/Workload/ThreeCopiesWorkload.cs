@@ -12,6 +12,9 @@ public sealed class ThreeCopiesWorkload(RecordedRun run, TracedAgents agents, in
     private const int Changes = 16;
     private const int Parts = 6;
 
+    /// <summary>A phase writes only to this much of its part, because the recording holds every byte of each resync.</summary>
+    private const int WrittenSectors = (768 << 10) / CrashImage.SectorBytes;
+
     private readonly RecordedLoad writers = new(run, seed);
     private readonly ControlSteps control = new(run, agents.ClientOf);
     private int phase;
@@ -44,7 +47,7 @@ public sealed class ThreeCopiesWorkload(RecordedRun run, TracedAgents agents, in
     {
         await using NbdClientDevice guest = await NbdClient.ConnectAsync(agents.GuestUri(control.Record.Primary, RecordedRun.Uid));
         long part = run.History.Sectors / Parts;
-        Task writing = writers.WriteAsync(guest, phase, Changes * 3, phase++ % Parts * part, part);
+        Task writing = writers.WriteAsync(guest, phase, Changes * 3, phase++ % Parts * part, WrittenSectors);
         await writers.WhenUnderWayAsync(Changes / 4);
         await step();
         await writing;
