@@ -31,12 +31,22 @@ spec:
       expression: "has(object.status) ? object.status : {}"
     - name: primary
       expression: "has(variables.before.currentPrimary) ? variables.before.currentPrimary : ''"
+    - name: listedBefore
+      expression: >-
+        [variables.before.?currentSecondary.orValue('')] + variables.before.?otherSecondaries.orValue([]).map(c, c.node)
+    - name: listedAfter
+      expression: >-
+        [variables.after.?currentSecondary.orValue('')] + variables.after.?otherSecondaries.orValue([]).map(c, c.node)
+    # The target of a move needs no entry while it is Syncing.
+    - name: next
+      expression: "has(variables.before.nextSecondary) ? [variables.before.nextSecondary] : []"
     # A primary sets initialized before its guest may write. Resetting it would allow an empty disk to be served.
     - name: changed
       expression: >-
         (variables.before.filter(f, !(f in variables.after) || variables.after[f] != variables.before[f])
         + variables.after.filter(f, !(f in variables.before)))
-        .filter(f, f != 'secondaryState' && f != 'recordRevision' && f != 'recordContent' && f != 'recordFill' && !(f == 'initialized' && f in variables.after && variables.after[f] == true))
+        .filter(f, !(f in ['currentSecondary', 'secondaryState', 'otherSecondaries', 'recordRevision', 'recordContent', 'recordFill'])
+        && !(f == 'initialized' && f in variables.after && variables.after[f] == true))
   validations:
     - expression: variables.node != ''
       reason: Forbidden
@@ -49,7 +59,19 @@ spec:
     - expression: variables.changed.size() == 0
       reason: Forbidden
       messageExpression: >-
-        'an agent may change secondaryState, recordRevision, recordContent and recordFill only, not ' + variables.changed.map(f, string(f)).join(', ')
+        'an agent may change the states of the secondaries, recordRevision, recordContent and recordFill only, not '
+        + variables.changed.map(f, string(f)).join(', ')
+    # A node that the record names gets the volume's data, and may become its primary.
+    - expression: >-
+        variables.listedAfter.all(n, (n in variables.listedBefore || n in variables.next) && variables.listedAfter.exists_one(m, m == n))
+        && variables.listedBefore.all(n, n in variables.listedAfter || n in variables.next)
+      reason: Forbidden
+      message: an agent may reorder currentSecondary and otherSecondaries, but not add, remove or repeat a node
+    - expression: >-
+        variables.after.?secondaryState.orValue('') == 'InSync'
+        || variables.after.?otherSecondaries.orValue([]).all(c, c.state != 'InSync')
+      reason: Forbidden
+      message: currentSecondary must be a copy in sync, if there is one
     - expression: >-
         has(variables.before.recordRevision) && has(variables.after.recordRevision)
         && variables.after.recordRevision == variables.before.recordRevision + 1

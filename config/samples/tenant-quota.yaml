@@ -45,6 +45,14 @@ spec:
         || params.spec.limits.filter(limit, limit.type == 'PersistentVolumeClaim' && has(limit.max)).all(limit,
              !quantity(string(object.spec.size)).isGreaterThan(quantity(string(limit.max.storage))))
       message: spec.size exceeds the maximum of the LimitRange colo-tenant
+    # Three copies may take as much space as two copies of the largest volume.
+    - expression: >-
+        object.spec.replicas < 3
+        || (oldObject != null && object.spec.size == oldObject.spec.size && object.spec.replicas == oldObject.spec.replicas)
+        || [quantity(string(object.spec.size))].all(size,
+             params.spec.limits.filter(limit, limit.type == 'PersistentVolumeClaim' && has(limit.max))
+             .map(limit, quantity(string(limit.max.storage))).all(max, !size.add(size).add(size).isGreaterThan(max.add(max))))
+      message: with three copies, spec.size exceeds two thirds of the maximum of the LimitRange colo-tenant
     - expression: >-
         (oldObject != null && object.spec.buffer.sizeLimit == oldObject.spec.buffer.sizeLimit)
         || !quantity(string(object.spec.buffer.sizeLimit)).isGreaterThan(quantity('2Gi'))

@@ -1,6 +1,7 @@
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using System.Text.Json;
 using System.Text.Json.Nodes;
 using Colo.Contracts;
 using Colo.Testing;
@@ -74,13 +75,14 @@ public sealed class AdmissionPolicyTests(AdmissionPolicies policies)
         "the agent of node-b cannot write the status of this volume: its primary is node-a")]
     [InlineData("node-b", "{'secondaryState': 'InSync', 'recordRevision': 8}", "its primary is node-a")]
     [InlineData("node-c", "{'secondaryState': 'Stale', 'recordRevision': 8}", "the agent of node-c cannot write")]
-    [InlineData(
-        "node-a", "{'currentSecondary': 'node-c', 'recordRevision': 8}",
-        "an agent may change secondaryState, recordRevision, recordContent and recordFill only, not currentSecondary")]
+    [InlineData("node-a", "{'currentSecondary': 'node-c', 'recordRevision': 8}", "not add, remove or repeat a node")]
+    [InlineData("node-a", "{'currentSecondary': null, 'recordRevision': 8}", "not add, remove or repeat a node")]
+    [InlineData("node-a", "{'otherSecondaries': [{'node': 'node-c', 'state': 'Stale'}], 'recordRevision': 8}", "not add, remove or repeat")]
+    [InlineData("node-a", "{'nextSecondary': 'node-c', 'recordRevision': 8}", "not nextSecondary")]
     [InlineData("node-a", "{'currentPrimary': 'node-c', 'recordRevision': 8}", "not currentPrimary")]
     [InlineData(
         "node-a", "{'currentPrimary': 'node-b', 'currentSecondary': 'node-a', 'recordRevision': 8}",
-        "an agent may change secondaryState, recordRevision, recordContent and recordFill only")]
+        "recordRevision, recordContent and recordFill only")]
     [InlineData("node-a", "{'term': 6, 'recordRevision': 8}", "not term")]
     [InlineData("node-a", "{'term': 4, 'recordRevision': 8}", "not term")]
     [InlineData("node-a", "{'term': null, 'recordRevision': 8}", "not term")]
@@ -95,7 +97,7 @@ public sealed class AdmissionPolicyTests(AdmissionPolicies policies)
         "node-a",
         "{'recordContent': '8:aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeeeeeeeeffffffffffgggggggggghhhhhhhhhhiiiii', 'recordRevision': 8}",
         "recordContent has at most 84 characters")]
-    [InlineData("node-a", "null", "an agent may change secondaryState, recordRevision, recordContent and recordFill only")]
+    [InlineData("node-a", "null", "recordRevision, recordContent and recordFill only")]
     [InlineData(null, "{'secondaryState': 'Stale', 'recordRevision': 8}", "the token of this agent does not name its node")]
     public async Task An_agents_write_that_changes_more_than_the_state_of_its_own_secondary_is_refused(
         string? node, string status, string says)
@@ -112,6 +114,61 @@ public sealed class AdmissionPolicyTests(AdmissionPolicies policies)
 
         ((int)answer.Code).ShouldBe(403, answer.Body.ToJsonString());
         answer.Body["message"]!.GetValue<string>().ShouldContain(says);
+    }
+
+    [Fact]
+    public async Task A_primary_changes_the_states_and_the_order_of_three_secondaries()
+    {
+        (string space, string uid) = await NewVolumeAsync();
+        using Writer control = new(crd, space, uid, null);
+        using Writer a = new(crd, space, uid, "node-a");
+        (await control.Store.TryCreateAsync(new(uid, 1, "node-a", "node-b", SecondaryState.InSync, recordId: "r1"), None)).Done
+            .ShouldBeTrue();
+
+        // The entry of a move's target appears and disappears with its state.
+        await control.ChangeAsync(r => r.WithAdded("node-c") with { NextSecondary = "node-c" });
+        await a.ChangeAsync(r => r.WithState("node-c", SecondaryState.InSync));
+        await a.ChangeAsync(r => r.WithState("node-c", SecondaryState.Syncing));
+        await control.ChangeAsync(r => r.WithAdded("node-d") with { NextSecondary = "node-d" });
+        await a.ChangeAsync(r => r.WithState("node-d", SecondaryState.InSync));
+        await a.ChangeAsync(r => r.WithoutCandidates(except: "node-d"));
+
+        (await control.Store.ReadAsync(None)).ShouldNotBeNull().Secondaries.ShouldBe(
+            [new("node-d", SecondaryState.InSync), new("node-b", SecondaryState.Stale), new("node-c", SecondaryState.Syncing)]);
+    }
+
+    /// <summary>The secondaries are b and c, and one of them moves to d. A capital letter is a copy in sync.</summary>
+    [Theory]
+    [InlineData("B", "not add, remove or repeat a node")]
+    [InlineData("Bd", "not add, remove or repeat a node")]
+    [InlineData("BCe", "not add, remove or repeat a node")]
+    [InlineData("BCa", "not add, remove or repeat a node")]
+    [InlineData("BCc", "not add, remove or repeat a node")]
+    [InlineData("BCb", "not add, remove or repeat a node")]
+    [InlineData("bCd", "must be a copy in sync")]
+    [InlineData("BCdd", "at most 2 items")]
+    public async Task A_primary_cannot_change_the_nodes_of_its_secondaries(string after, string says)
+    {
+        (string space, _) = await NewVolumeAsync();
+        (await crd.PatchAsync(space, "disk", Status("BCd", 7), "/status")).IsSuccess.ShouldBeTrue();
+
+        KubeAnswer answer = await crd.PatchAsync(space, "disk", Status(after, 8), "/status", Agent("node-a"));
+
+        answer.IsSuccess.ShouldBeFalse();
+        answer.Body["message"]!.GetValue<string>().ShouldContain(says);
+
+        static string Status(string copies, int revision)
+        {
+            var all = copies.Select(c => new { node = $"node-{char.ToLowerInvariant(c)}", state = c < 'a' ? "InSync" : "Stale" }).ToList();
+            return JsonSerializer.Serialize(new
+            {
+                status = new
+                {
+                    term = 5, currentPrimary = "node-a", currentSecondary = all[0].node, secondaryState = all[0].state,
+                    otherSecondaries = all.Skip(1), nextSecondary = "node-d", recordRevision = revision,
+                },
+            });
+        }
     }
 
     [Fact]

@@ -85,6 +85,8 @@ public sealed partial class ProvisionerTests
             "the policy is in force");
         (await RefusalAsync(name, """ "size": 107374186496 """)).ShouldStartWith("spec.size exceeds");
         (await RefusalAsync(name, """ "size": "1Gi", "buffer": {"sizeLimit": "3Gi"} """)).ShouldStartWith("spec.buffer.sizeLimit exceeds");
+        (await RefusalAsync(name, """ "size": "67Gi", "replicas": 3 """)).ShouldStartWith("with three copies");
+        (await RefusalAsync(name, """ "size": "66Gi", "replicas": 3 """, "?dryRun=All")).ShouldBeNull();
         (await RefusalAsync("default", """ "size": "101Gi" """, "?dryRun=All")).ShouldBeNull();
         for (int i = 0; i < 10; i++)
         {
