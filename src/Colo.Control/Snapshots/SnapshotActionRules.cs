@@ -22,10 +22,7 @@ internal static class SnapshotActionRules
 
         foreach (SnapshotAction.Fetch fetch in fetches)
         {
-            Assert(
-                fetch.Node == input.Record.Primary
-                    || (fetch.Node == input.Record.Secondary && input.Record.SecondaryState == SecondaryState.InSync),
-                "only the primary and a secondary in sync fetch a snapshot");
+            Assert(input.HasEveryWrite(fetch.Node), "only the primary and a secondary in sync fetch a snapshot");
             SnapshotCopy target = input.CopyOn(fetch.Node)!;
             Assert(!target.HoldsUndamaged(fetch.Snapshot.Id), "a fetch never overwrites an undamaged snapshot");
             Assert(input.IsKept(fetch.Snapshot), "a fetch never brings back a deleted snapshot");

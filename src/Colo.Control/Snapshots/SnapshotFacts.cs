@@ -136,6 +136,8 @@ public sealed record SnapshotFacts(ReplicatedVolumeSnapshot Snapshot, Replicated
     {
         (bool holds, string reason, string message) = Local switch
         {
+            { Unprotected: null, GoodCopies: > 2 } => (true, SnapshotReason.OnAllNodes, $"it is {Places()}"),
+            { Unprotected: { } lack, GoodCopies: > 1 } => (true, SnapshotReason.OnTwoOfThreeNodes, $"it is {Places()}, but {lack}"),
             { Unprotected: null, Nodes.Count: > 1 } => (true, SnapshotReason.OnBothNodes, $"it is {Places()}"),
             null when IsInBackup && AllHaveAnswered => (true, SnapshotReason.OnlyInBackup, $"it is {Places()}"),
             _ when IsInBackup => (true, SnapshotReason.InBackup, $"it is {Places()}"),

@@ -30,16 +30,22 @@ internal sealed record SnapshotCopy(string Node, string Address, IReadOnlyList<S
 /// <param name="Copies">Includes former copies. A node whose snapshots are unknown is absent.</param>
 internal sealed record SnapshotInput(VolumeRecord Record, IReadOnlyList<WantedSnapshot> Objects, IReadOnlyList<SnapshotCopy> Copies)
 {
-    /// <summary>The nodes that should hold every snapshot.</summary>
-    public IReadOnlyList<string> CurrentNodes => Record.Secondary.Length > 0 ? [Record.Primary, Record.Secondary] : [Record.Primary];
+    /// <summary>The nodes that should hold every snapshot. The target of a move counts once it has been in sync.</summary>
+    public IReadOnlyList<string> CurrentNodes =>
+    [
+        Record.Primary,
+        .. Record.Secondaries.Where(copy => copy != new SecondaryCopy(Record.NextSecondary, SecondaryState.Syncing)).Select(c => c.Node),
+    ];
 
     private bool AllNodesAnswer => CurrentNodes.All(node => CopyOn(node) is not null);
+
+    public bool HasEveryWrite(string node) => node == Record.Primary || Record.IsInSync(node);
 
     public SnapshotCopy? CopyOn(string node) => Copies.FirstOrDefault(copy => copy.Node == node);
 
     /// <summary>A reader should spare the primary. A former copy comes last, because it is about to be deleted.</summary>
     public IEnumerable<SnapshotCopy> HoldersOf(string id) => Copies.Where(copy => copy.Find(id) is not null)
-        .OrderBy(copy => (!copy.HoldsUndamaged(id), copy.Node != Record.Secondary, copy.Node != Record.Primary));
+        .OrderBy(copy => (!copy.HoldsUndamaged(id), !Record.ReplicatesTo(copy.Node), !HasEveryWrite(copy.Node)));
 
     public IReadOnlyList<SnapshotLocation> LocationsOf(string id) =>
         [.. HoldersOf(id).Select(copy => new SnapshotLocation(copy.LocationOf(id)) { AllNodesAnswer = AllNodesAnswer })];

@@ -16,7 +16,7 @@ internal abstract record SnapshotAction
     public sealed record CutTemporary : SnapshotAction;
 }
 
-/// <summary>Gives both copies of a volume every snapshot, and removes the layers that are not needed. A pure function.</summary>
+/// <summary>Gives all copies of a volume every snapshot, and removes the layers that are not needed. A pure function.</summary>
 internal static class SnapshotPlanner
 {
     /// <summary>Call this only while no snapshot of the volume is being taken. It removes unfinished attempts.</summary>
@@ -91,17 +91,18 @@ internal static class SnapshotPlanner
         {
             Loss = LossOf(input, snapshot.Id),
             HasUndamagedCopy = input.Copies.Any(copy => copy.HoldsUndamaged(snapshot.Id)),
-            Unprotected = LossOf(input, snapshot.Id) ?? input.CurrentNodes.Select(node => input.CopyOn(node) switch
-            {
-                null => $"{node} does not report its snapshots",
-                var copy when copy.Find(snapshot.Id) is { } report => report.Damaged ? $"it is damaged on {node}"
-                    : !copy.IsOutdated && LacksDefinition(input, copy, snapshot.Id)
-                        ? $"{node} does not have the definition of its VM yet"
-                    : null,
-                _ => $"{node} does not have it yet",
-            }).FirstOrDefault(reason => reason is not null),
+            Unprotected = LossOf(input, snapshot.Id)
+                ?? input.CurrentNodes.Select(node => LackOn(input, node, snapshot.Id)).FirstOrDefault(lack => lack is not null),
+            GoodCopies = input.CurrentNodes.Count(node => LackOn(input, node, snapshot.Id) is null),
             DefinitionNodes = input.DefinitionNodesOf(snapshot.Id),
         };
+
+    private static string? LackOn(SnapshotInput input, string node, string id) =>
+        input.CopyOn(node) is not { } copy ? $"{node} does not report its snapshots"
+        : copy.Find(id) is not { } report ? $"{node} does not have it yet"
+        : report.Damaged ? $"it is damaged on {node}"
+        : !copy.IsOutdated && LacksDefinition(input, copy, id) ? $"{node} does not have the definition of its VM yet"
+        : null;
 
     /// <summary>The loss of the other copies would lose the definition of the snapshot's VM.</summary>
     private static bool LacksDefinition(SnapshotInput input, SnapshotCopy copy, string id) =>
@@ -127,8 +128,7 @@ internal static class SnapshotPlanner
     /// <summary>The newest comes first, so that each later fetch has a close neighbour. A repeated call changes nothing.</summary>
     private static SnapshotAction? NextFetch(SnapshotInput input, string node)
     {
-        bool isInSync = input.Record.SecondaryState == SecondaryState.InSync;
-        if (input.CopyOn(node) is not { } target || (node != input.Record.Primary && !isInSync))
+        if (input.CopyOn(node) is not { } target || !input.HasEveryWrite(node))
         {
             return null;
         }
@@ -144,7 +144,7 @@ internal static class SnapshotPlanner
         SnapshotCopy source = input.HoldersOf(missing.Id).First(copy => target.CanFetchFrom(copy, missing.Id));
         SnapshotIdentity[] own = [.. target.Complete.Select(report => report.Snapshot).OrderBy(snapshot => snapshot.Order)];
         SnapshotIdentity[] common = [.. own.Where(snapshot => source.Find(snapshot.Id) is not null)];
-        bool canCutBoth = isInSync && input.CurrentNodes.Contains(source.Node, StringComparer.Ordinal);
+        bool canCutBoth = input.HasEveryWrite(source.Node);
         bool hasNeighbour = target.Find(missing.Id) is not null || (canCutBoth ? common : own).Any(other => other.IsNewerThan(missing));
         SnapshotIdentity? nearest = common.FirstOrDefault(other => other.IsNewerThan(missing)) ?? common.LastOrDefault();
         return hasNeighbour ? new SnapshotAction.Fetch(node, missing, source, nearest?.Id ?? "") : new SnapshotAction.CutTemporary();

@@ -14,6 +14,8 @@ public static class SnapshotReason
 
     public const string Complete = "Complete";
     public const string OnBothNodes = "OnBothNodes";
+    public const string OnAllNodes = "OnAllNodes";
+    public const string OnTwoOfThreeNodes = "OnTwoOfThreeNodes";
     public const string InBackup = "InBackup";
     public const string OnlyInBackup = "OnlyInBackup";
     public const string SingleCopy = "SingleCopy";

@@ -114,11 +114,11 @@ public sealed partial class SnapshotReconciler
         }
     }
 
-    /// <summary>One attempt on one volume. It succeeds without the secondary, which then fetches the snapshot.</summary>
+    /// <summary>One attempt on one volume. It succeeds without a secondary, which then fetches the snapshot.</summary>
     private sealed class Attempt(SnapshotReconciler volume, SnapshotInput input, string owner, string? definition)
     {
         private readonly SnapshotIdentity snapshot = new() { Id = SnapshotIdentity.IdOf(volume.DrawNumber()), Owner = owner };
-        private bool withSecondary;
+        private string[] prepared = [];
 
         /// <summary>Later than all known snapshots, even if this clock is behind that of a former operator.</summary>
         public long EarliestTime => input.Copies.SelectMany(copy => copy.Reports).Select(report => report.Snapshot.TimeUnixMilliseconds + 1)
@@ -129,10 +129,10 @@ public sealed partial class SnapshotReconciler
         public async Task PrepareAsync(long time, CancellationToken token)
         {
             snapshot.TimeUnixMilliseconds = time;
-            bool isWanted = Record.SecondaryState == SecondaryState.InSync && input.CopyOn(Record.Secondary) is not null;
-            Task<bool> secondary = isWanted ? TryPrepareSecondaryAsync(token) : Task.FromResult(false);
-            await Task.WhenAll(secondary, PrepareOnAsync(Record.Primary, token));
-            withSecondary = await secondary;
+            Task<string?[]> secondaries = Task.WhenAll(
+                Record.Candidates.Where(node => input.CopyOn(node) is not null).Select(node => TryPrepareSecondaryAsync(node, token)));
+            await Task.WhenAll(secondaries, PrepareOnAsync(Record.Primary, token));
+            prepared = [.. (await secondaries).OfType<string>()];
         }
 
         public Task<CutSnapshotReply> SwitchAsync(bool hold, CancellationToken token) =>
@@ -141,7 +141,7 @@ public sealed partial class SnapshotReconciler
         public async Task<SnapshotIdentity> CompleteAsync(CancellationToken token)
         {
             CutSnapshotReply reply = await StepAsync(Record.Primary, CutStep.Complete, token);
-            await (withSecondary ? TryAsync(StepAsync(Record.Secondary, CutStep.Complete, token)) : Task.CompletedTask);
+            await Task.WhenAll(prepared.Select(node => TryAsync(StepAsync(node, CutStep.Complete, token))));
             return new(snapshot) { SizeBytes = reply.Snapshot?.SizeBytes ?? 0 };
         }
 
@@ -151,16 +151,16 @@ public sealed partial class SnapshotReconciler
                 copy => TryAsync(volume.RemoveAsync(new(copy.Node, snapshot.Id, OnlyIfCutting: false), input.Record, token))));
 
         /// <summary>A lack of room fails the attempt, because the secondary could not fetch the snapshot either.</summary>
-        private async Task<bool> TryPrepareSecondaryAsync(CancellationToken token)
+        private async Task<string?> TryPrepareSecondaryAsync(string node, CancellationToken token)
         {
             try
             {
-                await PrepareOnAsync(Record.Secondary, token);
-                return true;
+                await PrepareOnAsync(node, token);
+                return node;
             }
             catch (SnapshotException e) when (e.Reason != SnapshotRefusal.NoSpace)
             {
-                return false;
+                return null;
             }
         }
 
@@ -181,7 +181,7 @@ public sealed partial class SnapshotReconciler
                 Term = Record.Term,
                 Step = step,
                 Snapshot = snapshot,
-                WithSecondary = withSecondary,
+                WithSecondary = prepared.Length > 0,
                 Hold = hold,
             };
             return volume.CallAsync(node, (agent, options) => agent.CutSnapshotAsync(request, options), token);

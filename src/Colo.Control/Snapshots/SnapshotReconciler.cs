@@ -142,7 +142,7 @@ public sealed partial class SnapshotReconciler(string uid, IAgents agents, IVolu
     {
         VolumeRecord record = await UseRecordAsync(records.ReadAsync(token))
             ?? throw new SnapshotException(SnapshotRefusal.VolumeNotReady, "the volume has no disk yet, or its record is being rebuilt");
-        string[] nodes = [.. holders.Concat([record.Primary, record.Secondary]).Where(node => node.Length > 0).Distinct()];
+        string[] nodes = [.. holders.Append(record.Primary).Union(record.Secondaries.Select(copy => copy.Node), StringComparer.Ordinal)];
         IReadOnlyList<ObservedAgent> seen = await agents.LookAsync(uid, nodes, token);
         SnapshotCopy?[] copies = await Task.WhenAll(seen.Select(agent => ListAsync(agent, token)));
         return new(record, objects, [.. copies.OfType<SnapshotCopy>()]);

@@ -22,8 +22,11 @@ public sealed record ObservedSnapshot(SnapshotIdentity Identity, long UsedBytes,
 
     public IReadOnlyList<string> Nodes => [.. Locations.Select(location => location.Node).Order(StringComparer.Ordinal)];
 
-    /// <summary>Why the primary or the recorded secondary lacks an undamaged copy. Null if neither does.</summary>
+    /// <summary>Why the primary or a recorded secondary lacks an undamaged copy. Null if none does.</summary>
     public string? Unprotected { get; init; }
+
+    /// <summary>The number of those nodes that have one.</summary>
+    public int GoodCopies { get; init; }
 
     /// <summary>Names the ranges that no copy can read, and the remedy. Null if none is known.</summary>
     public string? Loss { get; init; }

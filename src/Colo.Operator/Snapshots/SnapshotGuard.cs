@@ -43,12 +43,17 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
         }
 
         string[] lacking = [.. snapshots.Where(snapshot => snapshot.Value.Status.LacksCopy()).Select(snapshot => snapshot.Key.Name)];
+        string[] partial = [.. snapshots.Where(HasTwoOfThree).Select(snapshot => snapshot.Key.Name)];
         return new()
         {
             Type = Type,
             Status = lacking.Length == 0 ? "True" : "False",
-            Reason = lacking.Length == 0 ? SnapshotReason.Complete : SnapshotReason.CopyMissing,
-            Message = lacking.Length == 0 ? "no snapshot lacks a copy" : $"snapshots lack a copy: {StoredSnapshots.Listed(lacking)}",
+            Reason = lacking.Length > 0 ? SnapshotReason.CopyMissing
+                : partial.Length > 0 ? SnapshotReason.OnTwoOfThreeNodes
+                : SnapshotReason.Complete,
+            Message = lacking.Length > 0 ? $"snapshots lack a copy: {StoredSnapshots.Listed(lacking)}"
+                : partial.Length > 0 ? $"snapshots have two of three copies: {StoredSnapshots.Listed(partial)}"
+                : "no snapshot lacks a copy",
         };
     }
 
@@ -105,6 +110,9 @@ internal sealed class SnapshotGuard : IVolumeInput, IVolumeCondition
         !snapshot.IsBeingRemoved() && !snapshot.IsReleased() && (snapshot.Value.Spec.KeepLocal || !snapshot.HasCompleteBackup())
         && snapshot.Value.Status.Protection()?.Reason is not (SnapshotReason.NotOnNodes or SnapshotReason.OnlyInBackup);
 
-    private static (bool NeedsVolume, bool LacksCopy) EffectOf(Resource<ReplicatedVolumeSnapshot>? snapshot) =>
-        snapshot is null ? default : (NeedsVolume(snapshot), snapshot.Value.Status.LacksCopy());
+    private static bool HasTwoOfThree(Resource<ReplicatedVolumeSnapshot> snapshot) =>
+        snapshot.Value.Status.Protection()?.Reason == SnapshotReason.OnTwoOfThreeNodes;
+
+    private static (bool NeedsVolume, bool LacksCopy, bool HasTwoOfThree) EffectOf(Resource<ReplicatedVolumeSnapshot>? snapshot) =>
+        snapshot is null ? default : (NeedsVolume(snapshot), snapshot.Value.Status.LacksCopy(), HasTwoOfThree(snapshot));
 }

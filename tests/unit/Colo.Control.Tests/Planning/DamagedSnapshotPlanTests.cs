@@ -18,6 +18,26 @@ public sealed class DamagedSnapshotPlanTests
         Describe(asked).Loss.ShouldStartWith("no copy can read the bytes 16384+16384");
     }
 
+    [Theory]
+    [InlineData(SecondaryState.InSync, "bc")]
+    [InlineData(SecondaryState.Stale, "b")]
+    public void Each_of_three_copies_in_sync_is_repaired_from_the_good_one(SecondaryState third, string repaired)
+    {
+        SnapshotInput input = Three(third, Good("a"), Damaged("b"), Damaged("c"));
+
+        Fetches(input).ShouldBe([.. repaired.Select(node => ($"{node}", "a"))]);
+        Fetches(Three(third, Damaged("a"), Damaged("b"), Good("c"))).ShouldBe([("a", "c"), ("b", "c")]);
+    }
+
+    [Fact]
+    public void A_snapshot_counts_its_good_copies_but_not_the_target_of_a_move()
+    {
+        SnapshotInput input = Three(SecondaryState.Syncing, Good("a"), Good("b"), new("c", "", []));
+
+        (Describe(input).GoodCopies, Describe(input).Unprotected).ShouldBe((2, "c does not have it yet"));
+        Describe(input with { Record = input.Record with { NextSecondary = "c" } }).Unprotected.ShouldBeNull();
+    }
+
     [Fact]
     public void An_older_agent_gets_no_damaged_source() =>
         Fetches(Input(Damaged("a") with { IsOutdated = true }, Damaged("b"))).ShouldBe([("b", "a")]);
@@ -70,6 +90,11 @@ public sealed class DamagedSnapshotPlanTests
         };
         return new(node, "", [report]);
     }
+
+    private static SnapshotCopy Good(string node) => new(node, "", [new() { Snapshot = Monday, Stage = SnapshotStage.Complete }]);
+
+    private static SnapshotInput Three(SecondaryState third, params SnapshotCopy[] copies) =>
+        Input(copies) with { Record = Input().Record.WithAdded("c").WithState("c", third) };
 
     private static SnapshotInput Input(params SnapshotCopy[] copies) =>
         new(new("uid", 1, "a", "b", SecondaryState.InSync), [new(Monday.Owner, Monday.Id)], copies);
