@@ -30,7 +30,7 @@ internal static class CdChange
                 is { } owner ? $"belongs to the VM {owner.Metadata.Name}. VMs can share only a volume with spec.readOnly"
             : null;
         return fault is null
-            ? To(vm, cd with { Volume = volume, Shared = shared, Size = null, Source = null, StoragePool = null })
+            ? To(vm, cd.WithVolume(volume) with { Shared = shared })
             : throw new CommandException(ExitCode.Failed, $"the volume {volume} {fault}");
     }
 

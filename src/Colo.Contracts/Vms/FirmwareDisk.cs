@@ -14,6 +14,7 @@ public static class FirmwareDisk
     public static ReplicatedVolumeSpec VolumeBeside(ReplicatedVolumeSpec first) => new()
     {
         Size = new(Bytes),
+        Replicas = Math.Max(first.Replicas, 2),
         StoragePool = first.StoragePool,
         Buffer = new() { SizeLimit = new(8 * Bytes) },
         Failover = first.Failover with { RecoveryPoint = null },

@@ -24,6 +24,13 @@ public sealed record VmDiskSpec
     [Text(63, Pattern = VolumeRules.NamePattern, Allowed = VolumeRules.NameAllowed)]
     public string? StoragePool { get; init; }
 
+    /// <summary>
+    /// Number of copies of the volume. You can change it while the VM runs. Without it, a new volume has 2, and an existing one keeps its
+    /// number. Mode Lockstep needs 2.
+    /// </summary>
+    [Bounds(Min = "2", Max = "3")]
+    public int? Replicas { get; init; }
+
     /// <summary>The device that the guest sees.</summary>
     public DiskDevice Device { get; init; } = DiskDevice.Virtio;
 
@@ -36,6 +43,10 @@ public sealed record VmDiskSpec
     /// <summary>Position of the disk on the guest's PCI bus. By default, a disk keeps its slot, and a new one gets the lowest.</summary>
     [Bounds(Min = "0", Max = "7")]
     public int? Slot { get; init; }
+
+    /// <summary>The same drive with an existing volume, so without the fields that create one.</summary>
+    public VmDiskSpec WithVolume(string? volume) =>
+        this with { Volume = volume, Size = null, Source = null, StoragePool = null, Replicas = null };
 
     /// <summary>The disk uses only the fields that VMs of hardware version 1 had.</summary>
     internal bool FitsVersion1 => this is { Device: DiskDevice.Virtio, Volume: not null, Size: null, Source: null, StoragePool: null };
@@ -80,6 +91,12 @@ internal static class VmDiskRules
         new("disks", "self.disks.all(d, has(d.size) || (has(d.volume) && !has(d.source) && !has(d.storagePool)))",
             "must each have a size, or else a volume without source and storagePool",
             s => s.Disks.All(d => d is { Size: not null } or { Volume: not null, Source: null, StoragePool: null })),
+        new("disks", "self.disks.all(d, has(d.size) || !has(d.replicas))",
+            "can set replicas only with a size. Otherwise set spec.replicas of the volume",
+            s => s.Disks.All(d => d.Size is not null || d.Replicas is null)),
+        new("disks", "self.protection.mode != 'Lockstep' || self.disks.all(d, !has(d.replicas) || d.replicas == 2)",
+            "must have 2 replicas in mode Lockstep, because a disk must fail over to the node of the secondary VM",
+            s => s.Protection.Mode != ProtectionMode.Lockstep || s.Disks.All(d => d.Replicas is null or 2)),
         new("disks", "self.disks.all(d, !has(d.ejected) || !d.ejected || d.device == 'Cdrom')", "can be ejected only with the device Cdrom",
             s => s.Disks.All(d => d.Ejected != true || d.Device == DiskDevice.Cdrom)),
         .. VolumeRules.OfSource.Select(rule => new VmRule(

@@ -99,8 +99,7 @@ public static class VmVolumes
         ReplicatedVolumeSpec spec = new() { Size = VolumeRules.RoundUp(size), Source = disk.Source ?? new() };
         if (vm.Spec.IsFirmwareDisk(disk))
         {
-            string pool = vm.Spec.AllDisks[0].StoragePool ?? spec.StoragePool;
-            spec = FirmwareDisk.VolumeBeside(first?.Spec ?? spec with { StoragePool = pool });
+            spec = FirmwareDisk.VolumeBeside(first?.Spec ?? WithSettingsOf(vm.Spec.AllDisks[0], spec));
         }
 
         return new()
@@ -112,7 +111,7 @@ public static class VmVolumes
                 Labels = new Dictionary<string, string>(StringComparer.Ordinal) { [VmLabel] = vm.Metadata.Name },
                 Annotations = new Dictionary<string, string>(StringComparer.Ordinal) { [DiskAnnotation] = MarkOf(vm, disk) },
             },
-            Spec = spec with { StoragePool = disk.StoragePool ?? spec.StoragePool },
+            Spec = WithSettingsOf(disk, spec),
         };
     }
 
@@ -132,6 +131,9 @@ public static class VmVolumes
                     + $"Set {field} to {name} to use it, or to an unused name"
             : null;
     }
+
+    private static ReplicatedVolumeSpec WithSettingsOf(VmDiskSpec disk, ReplicatedVolumeSpec spec) =>
+        spec with { StoragePool = disk.StoragePool ?? spec.StoragePool, Replicas = disk.Replicas ?? spec.Replicas };
 
     private static string MarkOf(ProtectedVirtualMachine vm, VmDiskSpec disk) => $"{vm.Metadata.Name}/{disk.Name}";
 }

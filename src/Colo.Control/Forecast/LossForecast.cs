@@ -35,7 +35,7 @@ public sealed class LossForecast
         ProtectedVirtualMachine[] machines = [.. vms];
         foreach (ProtectedVirtualMachine vm in machines)
         {
-            GroupDisk[] disks = [.. DisksOf(vm).Select(placed.GetValueOrDefault).OfType<ReplicatedVolume>().Select(DiskOf)];
+            GroupDisk[] disks = [.. DisksOf(vm).Select(placed.GetValueOrDefault).OfType<ReplicatedVolume>().Select(GroupDisk.Of)];
             if (disks.Length > 1)
             {
                 forecast.Remember(vm.Metadata.Namespace, new(vm.Metadata.Name, disks));
@@ -45,7 +45,7 @@ public sealed class LossForecast
         VolumeLoss[] losses =
         [
             .. from volume in placed.Values
-               let hasCopy = volume.Status!.CurrentPrimary == dead || volume.Status.CurrentSecondary == dead
+               let hasCopy = volume.Status!.Nodes().Contains(dead)
                let hasPod = volume.Status!.Consumers?.Any(consumer => consumer.Node == dead) == true
                where hasCopy || hasPod
                let loss = hasCopy ? forecast.Of(volume) : new(volume, LossOutcome.Continues, volume.Status!.CurrentPrimary)
@@ -66,16 +66,17 @@ public sealed class LossForecast
     private VolumeLoss Of(ReplicatedVolume volume)
     {
         ReplicatedVolumeStatus status = volume.Status!;
-        SecondaryState state = status.CurrentSecondary.Length == 0 ? SecondaryState.None : status.SecondaryState;
-        VolumeRecord record = new(volume.DataUid, status.Term, status.CurrentPrimary, status.CurrentSecondary, state, initialized: true);
+        VolumeRecord record =
+            new VolumeRecord(volume.DataUid, status.Term, status.CurrentPrimary, "", SecondaryState.None, initialized: true)
+                .WithSecondaries(status.Secondaries()) with { NextSecondary = status.NextSecondary ?? "" };
         VolumeInput input = new(volume.DataUid, volume.Spec, record, Observe(volume, record), VolumeIntent.None)
         {
             Metadata = volume.Metadata,
             Candidates = nodes,
             DiskSizeBefore = status.Size,
         };
-        Failover failover = new(input, record);
-        string survivor = record.Primary == dead ? record.Secondary : record.Primary;
+        Failover failover = Failover.Best(input, record);
+        string survivor = record.Primary == dead ? failover.Record.Secondary : record.Primary;
         string? obstacle = failover.State switch
         {
             // The advice that follows the cause is for a node that has really died.
@@ -92,9 +93,15 @@ public sealed class LossForecast
             : failover.Successor.RollsBack ? LossOutcome.RollsBack
             : LossOutcome.FailsOver;
         VolumeLoss loss = new(volume, outcome, survivor);
-        return controlPlaneStops is not null
-            ? loss
-            : WithRebuild(loss, input, record with { Primary = survivor, Secondary = dead, SecondaryState = SecondaryState.Stale });
+        VolumeRecord after = record.Primary == dead
+            ? record.TakenOver(survivor, SecondaryState.Stale)
+            : record.WithState(dead, SecondaryState.Stale);
+
+        // The target of a move takes the place of the lost copy.
+        return controlPlaneStops is not null || dead == record.NextSecondary ? loss
+            : after.NextSecondary is [_, ..] next ? loss with { RebuiltOn = next }
+            : after.Secondaries.Count >= volume.Spec.Replicas ? loss
+            : WithRebuild(loss, input, after);
     }
 
     private VolumeLoss WithRebuild(VolumeLoss loss, VolumeInput before, VolumeRecord record)
@@ -110,13 +117,14 @@ public sealed class LossForecast
 
         if (Replacement.Target(input, record, dead, out string refusal) is not { } target)
         {
-            return loss with { NoRebuild = nodes.Length > 2 ? refusal : "there is no third node" };
+            string missing = record.Secondaries.Count > 1 ? "fourth" : "third";
+            return loss with { NoRebuild = nodes.Length > record.Secondaries.Count + 1 ? refusal : $"there is no {missing} node" };
         }
 
         nodes = [.. nodes.Select(node => node.Name == target ? node.WithCopyOf(input.SpecWithDiskSize) : node)];
         if (group is not null)
         {
-            Remember(input.Metadata.Namespace, group.With(input.Metadata.Name, record with { Secondary = target }));
+            Remember(input.Metadata.Namespace, group.With(input.Metadata.Name, record.Without(dead).WithAdded(target)));
         }
 
         return loss with { RebuiltOn = target };
@@ -130,12 +138,21 @@ public sealed class LossForecast
             return null;
         }
 
+        // The VM boots beside the primary of its first disk, or else on another node that has all its disks in sync.
+        string[] targets =
+        [
+            .. first.Volume.Status!.Candidates().Prepend(first.Detail).Distinct(StringComparer.Ordinal)
+                .Where(node => nodes.Any(facts => facts.Name == node && facts.AgentAnswers))
+                .Where(node => disks.All(disk => disk.Detail == node || disk.Volume.Status!.Candidates().Contains(node)))
+                .DefaultIfEmpty(first.Detail),
+        ];
+        string target = targets.FirstOrDefault(node => room.LackAfterLoss(dead, node) is null) ?? targets[0];
         return disks.FirstOrDefault(disk => disk.Outcome == LossOutcome.Stops) is { } stopped
                 ? new(vm, LossOutcome.Stops, $"its volume {stopped.Volume.Metadata.Name} stops")
             : primary.Node != dead ? new(vm, LossOutcome.Continues, primary.Node)
             : record.Secondary is { Stage: InstanceStage.InSync } secondary ? new(vm, LossOutcome.FailsOver, secondary.Node)
-            : room.LackAfterLoss(dead, first.Detail) is { } lack ? new(vm, LossOutcome.Stops, lack)
-            : new(vm, LossOutcome.Reboots, first.Detail);
+            : room.LackAfterLoss(dead, target) is { } lack ? new(vm, LossOutcome.Stops, lack)
+            : new(vm, LossOutcome.Reboots, target);
     }
 
     private ObservedReplica[] Observe(ReplicatedVolume volume, VolumeRecord record) =>
@@ -162,10 +179,6 @@ public sealed class LossForecast
             groups[(@namespace, disk.Name)] = group;
         }
     }
-
-    private static GroupDisk DiskOf(ReplicatedVolume volume) => new(
-        volume.Metadata.Name, volume.Spec with { Size = volume.Status!.Size ?? volume.Spec.Size }, volume.Status.CurrentPrimary,
-        volume.Status.CurrentSecondary);
 
     private static IEnumerable<(string, string)> DisksOf(ProtectedVirtualMachine vm) =>
         vm.WithPresentDisks().VolumeNames().Select(name => (vm.Metadata.Namespace, name));

@@ -16,7 +16,7 @@ public enum LossOutcome
 
     FailsOver,
 
-    /// <summary>It runs elsewhere, and only loses its protection.</summary>
+    /// <summary>It runs elsewhere, and only loses a copy.</summary>
     Continues,
 }
 

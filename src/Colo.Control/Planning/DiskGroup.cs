@@ -27,6 +27,19 @@ public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Pr
     public IEnumerable<string> Nodes =>
         new[] { Primary, Secondary }.Concat(OtherSecondaries).Where(node => node.Length > 0 && node != NextSecondary);
 
+    public static GroupDisk Of(ReplicatedVolume volume)
+    {
+        ReplicatedVolumeStatus status = volume.Status ?? new();
+        ReplicatedVolumeSpec spec = volume.Spec with { Size = status.Size ?? volume.Spec.Size };
+        return new(volume.Metadata.Name, spec, status.CurrentPrimary, status.CurrentSecondary)
+        {
+            IsInSync = status.SecondaryState == SecondaryState.InSync,
+            OtherSecondaries = [.. status.Secondaries().Skip(1).Select(copy => copy.Node)],
+            NextSecondary = status.NextSecondary ?? "",
+            IsNextComplete = status.Candidates().Contains(status.NextSecondary),
+        };
+    }
+
     public bool IsOn(string node) => Nodes.Contains(node);
 
     public bool HasSpaceOn(string node) => IsOn(node) || NextSecondary == node;
@@ -34,7 +47,8 @@ public sealed record GroupDisk(string Name, ReplicatedVolumeSpec Spec, string Pr
 
 /// <summary>
 /// The volumes of one VM, which need the same two nodes. Each volume's planner computes that pair by itself, and nothing is stored.
-/// They agree because the nodes that hold the most data rank first, so each move confirms the choice. Third copies prefer one node too.
+/// They agree because the nodes that hold the most data rank first, so each move confirms the choice.
+/// Third copies then gather on one more node.
 /// </summary>
 /// <param name="VmNode">The node on which the VM runs, or null.</param>
 public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string? VmNode = null)
@@ -105,17 +119,27 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
         ],
     };
 
-    /// <summary>The node that all disks prefer for a copy beside the given ones, or null.</summary>
+    /// <summary>The common pair and the node to which all third copies move. Empty if those are on one node, or if none fits.</summary>
+    public IReadOnlyList<string> DestinationOfThree(IReadOnlyList<NodeFacts> nodes) =>
+        !IsApart && Disks.Where(disk => disk.Spec.Replicas > 2).SelectMany(disk => disk.Nodes).Distinct().Skip(3).Any()
+        && NodeBeside(Holders, nodes) is { } third
+            ? [.. Holders, third]
+            : [];
+
+    /// <summary>The node that the disks with three copies prefer for a copy beside the given ones, or null.</summary>
     public string? NodeBeside(IReadOnlyList<string> holders, IReadOnlyList<NodeFacts> nodes)
     {
         NodeFacts[] partners = [.. nodes.Where(node => holders.Contains(node.Name))];
-        return Ranked(nodes.Where(node => partners.All(partner => MayPair(partner, node)) && Fits(node, new())), partners)
+        DiskGroup wide = this with { Disks = [.. Disks.Where(disk => disk.Spec.Replicas > 2)] };
+        return wide.Ranked(nodes.Where(node => partners.All(partner => wide.MayPair(partner, node)) && wide.Fits(node, new())), partners)
             .FirstOrDefault()?.Name;
     }
 
     /// <summary>Another disk that still needs the node. If this volume left first, no secondary node could run the VM.</summary>
     public GroupDisk? LastToLeave(string volume, string node, string target) =>
         Disks.FirstOrDefault(d => d.Name != volume && d.IsOn(node) && !d.IsOn(target) && d is { IsInSync: true, IsNextComplete: false });
+
+    internal int WeightOf(string node) => node == VmNode ? 0 : Avoided.Where(one => one.Node == node).Sum(one => one.Weight);
 
     private string[] ChoosePair(IReadOnlyList<NodeFacts> nodes, out string refusal)
     {
@@ -158,8 +182,6 @@ public sealed record DiskGroup(string Vm, IReadOnlyList<GroupDisk> Disks, string
             _ => Disks.All(disk => node.Pools.GetValueOrDefault(disk.Spec.StoragePool) is { Healthy: true }) ? null : "a pool has failed",
         });
     }
-
-    private int WeightOf(string node) => node == VmNode ? 0 : Avoided.Where(avoided => avoided.Node == node).Sum(avoided => avoided.Weight);
 
     private static bool IsNamedBy(PlacementSpec placement, string node) => placement.PrimaryNode == node || placement.SecondaryNode == node;
 

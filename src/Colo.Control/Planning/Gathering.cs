@@ -23,38 +23,30 @@ internal sealed record Gathering(string Message)
     /// <summary>Null if the volume stays on its nodes.</summary>
     public static Gathering? Of(VolumeInput input, VolumeRecord record)
     {
-        if (input.Candidates is null || input.IsSiteShutDown || input.Group?.With(input.Metadata.Name, record) is not { } group
-            || group is { IsApart: false, ReasonToLeave: null })
+        if (input.Candidates is null || input.IsSiteShutDown || input.Group?.With(input.Metadata.Name, record) is not { } group)
         {
             return null;
         }
 
-        string[] secondaries = [.. record.Secondaries.Select(copy => copy.Node).Where(node => node != record.NextSecondary)];
-        if (group.Destination(input.Candidates, out string refusal) is not [_, _] pair)
+        string refusal = "";
+        IReadOnlyList<string> pair =
+            group is { IsApart: false, ReasonToLeave: null } ? [] : group.Destination(input.Candidates, out refusal);
+        if (pair is [_, _] && (group.IsApart || group.GainsBy(pair)))
         {
-            return group.IsApart ? new(refusal) { Leaving = secondaries.LastOrDefault() } : null;
+            string goal = $"the disks of the VM {group.Vm} move to {pair[0]} and {pair[1]}"
+                + (group.ReasonToLeave is { } reason ? $" ({reason})" : "");
+            return Toward(pair, new(goal) { StaysWithVm = !group.IsApart && pair.Contains(group.VmNode) }, input, record, group);
         }
 
-        if (!group.IsApart && !group.GainsBy(pair))
+        if (group.IsApart)
         {
-            return null;
+            return new(refusal) { Leaving = StayingOf(record).LastOrDefault() };
         }
 
-        string goal = $"the disks of the VM {group.Vm} move to {pair[0]} and {pair[1]}"
-            + (group.ReasonToLeave is { } reason ? $" ({reason})" : "");
-        Gathering step = new(goal) { StaysWithVm = !group.IsApart && pair.Contains(group.VmNode) };
-        if (pair.All(node => node == record.Primary || secondaries.Contains(node)) || (secondaries is [var only] && pair.Contains(only)))
-        {
-            return pair.Contains(record.Primary) ? null
-                : step with { NewPrimary = record.Primary == group.VmNode ? null : pair.First(secondaries.Contains) };
-        }
-
-        string leaving = secondaries.Where(node => !pair.Contains(node)).MinBy(node => (node == group.VmNode, record.IsInSync(node))) ?? "";
-        string? target = pair.FirstOrDefault(node => Replacement.Target(input, record, leaving, node, out _) == node);
-        string? obstacle = target is null ? "neither can take its secondary now" : ObstacleTo(input, record, group, leaving, target);
-        return obstacle is null
-            ? step with { Leaving = leaving, NewSecondary = target }
-            : new($"{goal}. {input.Metadata.Name} waits, because {obstacle}") { Leaving = leaving };
+        // Otherwise the loss of the pair would leave no node with all disks.
+        return input.Spec.Replicas > 2 && StayingOf(record) is [_, _] && group.DestinationOfThree(input.Candidates) is [.., var third] three
+            ? Toward(three, new($"the third copies of the VM {group.Vm} move to {third}"), input, record, group)
+            : null;
     }
 
     /// <summary>The node that the group prefers for a secondary that must be added or replaced anyway, or null.</summary>
@@ -64,6 +56,29 @@ internal sealed record Gathering(string Message)
         NodeFacts[] nodes = [.. input.Candidates!.Where(node => node.Name != leaving)];
         return group?.Destination(nodes, out _).FirstOrDefault(node => !record.Names(node))
             ?? (input.Spec.Replicas > 2 ? group?.NodeBeside([record.Primary, .. record.Secondaries.Select(c => c.Node)], nodes) : null);
+    }
+
+    private static string[] StayingOf(VolumeRecord record) =>
+        [.. record.Secondaries.Select(copy => copy.Node).Where(node => node != record.NextSecondary)];
+
+    private static Gathering? Toward(IReadOnlyList<string> nodes, Gathering step, VolumeInput input, VolumeRecord record, DiskGroup group)
+    {
+        string[] secondaries = StayingOf(record);
+        if (nodes.All(node => node == record.Primary || secondaries.Contains(node))
+            || (secondaries is [_, ..] && secondaries.All(nodes.Contains)))
+        {
+            return nodes.Contains(record.Primary) ? null
+                : step with { NewPrimary = record.Primary == group.VmNode ? null : nodes.First(secondaries.Contains) };
+        }
+
+        // All disks choose the same node to leave, so their third copies stay together.
+        string leaving = secondaries.Where(node => !nodes.Contains(node)).Order(StringComparer.Ordinal)
+            .MinBy(node => (node == group.VmNode, record.IsInSync(node), -group.WeightOf(node))) ?? "";
+        string? target = nodes.FirstOrDefault(node => Replacement.Target(input, record, leaving, node, out _) == node);
+        string? obstacle = target is null ? "none of them can take its secondary now" : ObstacleTo(input, record, group, leaving, target);
+        return obstacle is null
+            ? step with { Leaving = leaving, NewSecondary = target }
+            : new($"{step.Message}. {input.Metadata.Name} waits, because {obstacle}") { Leaving = leaving };
     }
 
     /// <summary>A lost secondary is replaced too. So no condition may require that this volume is in sync.</summary>

@@ -218,10 +218,10 @@ internal static class PendingChanges
     private static string? ObstacleToAdd(VmInput input, VmDisk disk, int? slot)
     {
         ObservedDisk seen = input.SharedCds.Concat(input.WantedDisks!).First(one => one.Volume == disk.Volume), first = input.Disks[0];
-        bool isBeside = disk.Shared == true || (seen.IsProtected
-            && new[] { first.Primary, first.Secondary, input.Record.Primary!.Node }.All(n => n == seen.Primary || n == seen.Secondary));
+        bool isBeside = disk.Shared == true || (seen.IsProtectedOn(input.Record.Primary!.Node)
+            && first.Nodes.Count(seen.IsProtectedOn) >= Math.Min(first.Nodes.Count(), 2));
         return seen.Obstacle?.Message ?? ObstacleToAdd(input, slot)
-            ?? (isBeside ? null : $"the volume {seen.Volume} is not yet in sync on both nodes of the VM");
+            ?? (isBeside ? null : $"the volume {seen.Volume} is not yet in sync on two nodes of the VM");
     }
 
     /// <summary>The host's obstacle includes a bridge or a VLAN that the namespace may not use.</summary>

@@ -93,10 +93,19 @@ public sealed record ObservedDisk(string Volume)
 
     public string Secondary { get; init; } = "";
 
+    /// <summary>The further secondaries, without the target of a move.</summary>
+    public IReadOnlyList<SecondaryCopy> Others { get; init; } = [];
+
+    /// <summary>The nodes whose agents do not answer, although the record may still call their copies InSync.</summary>
+    public IReadOnlyList<string> Offline { get; init; } = [];
+
+    /// <summary>It has or wants more than two copies.</summary>
+    public bool HasThirdCopy { get; init; }
+
     /// <summary>The record allows a failover.</summary>
     public bool IsInSync { get; init; }
 
-    /// <summary>It is in sync, and both agents work.</summary>
+    /// <summary>It can fail over, and the agents that this needs work.</summary>
     public bool IsProtected { get; init; }
 
     /// <summary>A resync or a move has work left.</summary>
@@ -115,6 +124,14 @@ public sealed record ObservedDisk(string Volume)
 
     /// <summary>The volume's explanation of a move that has to wait, or null.</summary>
     public string? PendingMove { get; init; }
+
+    /// <summary>The nodes of its copies, the primary first.</summary>
+    public IEnumerable<string> Nodes => new[] { Primary, Secondary }.Concat(Others.Select(c => c.Node)).Where(node => node.Length > 0);
+
+    /// <summary>True if a secondary on that node may take over.</summary>
+    public bool IsInSyncOn(string node) => node == Secondary ? IsInSync : Others.Contains(new(node, SecondaryState.InSync));
+
+    public bool IsProtectedOn(string node) => IsProtected && (node == Primary || (IsInSyncOn(node) && !Offline.Contains(node)));
 
     /// <summary>An empty drive needs no volume.</summary>
     public static ObservedDisk OfSharedCd(VmDiskSpec cd, string name, ReplicatedVolume? volume, ObjectMetadata? vm = null) => new(name)
@@ -146,6 +163,9 @@ public sealed record ObservedDisk(string Volume)
             Uid = volume.DataUid,
             Primary = status.CurrentPrimary,
             Secondary = status.CurrentSecondary,
+            Others = [.. (status.OtherSecondaries ?? []).Where(copy => copy.Node != status.NextSecondary)],
+            Offline = status.OtherSecondaries is null ? [] : [.. status.Replicas.Where(r => !r.Online).Select(r => r.Node)],
+            HasThirdCopy = volume.Spec.Replicas > 2 || status is { OtherSecondaries: [_, ..], NextSecondary: null },
             IsInSync = status.SecondaryState == SecondaryState.InSync,
             IsProtected = status is { SecondaryState: SecondaryState.InSync, Phase: VolumePhase.Protected },
             IsBeingCopied = status.Resync is { Percent: < 100 },
@@ -226,6 +246,8 @@ public sealed record VmPlan(VmPhase Phase, VmReason Reason)
     /// <summary>Reported when <see cref="Next"/> is stored.</summary>
     public VolumeEvent? Event { get; init; }
 
-    /// <summary>The volumes whose primary should move to their secondary's node.</summary>
+    /// <summary>The volumes whose primary should move to <see cref="SwitchoverNode"/>.</summary>
     public IReadOnlyList<ObservedDisk> Switchovers { get; init; } = [];
+
+    public string SwitchoverNode { get; init; } = "";
 }

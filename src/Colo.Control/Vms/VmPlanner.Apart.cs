@@ -23,7 +23,7 @@ public static partial class VmPlanner
     /// <summary>The VM as the other members of its group should see it after this plan.</summary>
     public static GroupMember MemberOf(VmInput input, VmPlan? plan = null) => MemberOf(input.Group!.Vm, input.Record) with
     {
-        Other = input.Record.Primary is { } primary ? OtherNode(input.Disks[0], primary.Node) : null,
+        Other = input.Record.Primary is { } primary ? OtherNode(input, primary.Node) : null,
         CanMove = HindranceToParting(input) is null,
         WaitsSince = plan?.Reason.Name == VmStatusReason.NeedsFreeNode && !input.Disks.Any(disk => disk.IsBeingCopied)
             ? input.Group.WaitsSince ?? input.Now
@@ -69,9 +69,9 @@ public static partial class VmPlanner
             return boot;
         }
 
-        string other = OtherNode(input.Disks[0], primary.Node);
+        string other = OtherNode(input, primary.Node);
         bool isOtherBetter = group.CountOn(other) < group.CountOn(primary.Node) && group.Nodes.Contains(other, StringComparer.Ordinal)
-            && DiskWithoutCopyOn(input, other) is null && input.Disks.All(disk => disk.IsProtected) && input.Room.LackNow(other) is null;
+            && IsProtectedOn(input, other) && input.Room.LackNow(other) is null;
         string node = isOtherBetter ? other : primary.Node;
 
         // A VM that has run before may be missed, so only the first boot waits.
@@ -114,7 +114,7 @@ public static partial class VmPlanner
             return "it does not run steadily";
         }
 
-        string other = OtherNode(input.Disks[0], primary.Node);
+        string other = OtherNode(input, primary.Node);
         bool isInLockstep = record.Secondary is { Stage: InstanceStage.InSync } secondary && secondary.Node == other
             && input is { Primary: { Answers: true, State: VmState.Protected }, Secondary: { Answers: true, State: VmState.Following } };
         return ReasonToLeave(input) is { } reason ? reason

@@ -49,20 +49,17 @@ public static partial class VmPlanner
         : input.Disks.Select(disk => disk.Obstacle).OfType<VmReason>().FirstOrDefault() is { } ofDisk ? ofDisk
         : DestinationOf(input) is not { } node
             ? new(VmStatusReason.NeedsSecondNode, $"no schedulable node besides {primary.Node} has a copy of each disk")
-        : input.Disks.FirstOrDefault(disk => disk.Primary != node && !disk.IsProtected) is { } behind
+        : input.Disks.FirstOrDefault(disk => disk.Primary != node && !disk.IsProtectedOn(node)) is { } behind
             ? new(VmStatusReason.NeedsSecondNode, $"the volume {behind.Volume} is not in sync on {node}")
         : input.Room.LackNow(node) is { } lack ? new(VmStatusReason.NoRoom, lack)
         : null;
 
-    /// <summary>If both nodes are drained, the VM joins the primary of its disks. Its own copy can then move to a third node.</summary>
+    /// <summary>If all their nodes are drained, the VM joins the primary of its disks. Its own copy can then move to a new node.</summary>
     internal static string? DestinationOf(VmInput input)
     {
         string[] nodes =
-        [
-            .. new[] { input.Disks[0].Primary, input.Disks[0].Secondary }
-                .Where(node => node.Length > 0 && node != input.Record.Primary?.Node && DiskWithoutCopyOn(input, node) is null),
-        ];
-        return nodes.OrderBy(node => input.Room.LackNow(node) is not null).FirstOrDefault(input.AcceptsVms)
+            [.. input.Disks[0].Nodes.Where(node => node != input.Record.Primary?.Node && DiskWithoutCopyOn(input, node) is null)];
+        return Ranked(input, nodes).FirstOrDefault(input.AcceptsVms)
             ?? nodes.FirstOrDefault(node => ReasonToLeave(input) is not null && input.Disks.All(disk => disk.Primary == node));
     }
 
@@ -89,7 +86,7 @@ public static partial class VmPlanner
         || (input.IsDrainAllowed && ObstacleToMigration(input)?.Name is VmStatusReason.NeedsSecondNode or VmStatusReason.NoRoom);
 
     /// <summary>The disks cannot leave drained nodes while their copies on the VM's node are the secondaries.</summary>
-    private static bool MustReturn(VmInput input, ObservedDisk disk, string node) => disk.Secondary == node && disk.IsProtected
+    private static bool MustReturn(VmInput input, ObservedDisk disk, string node) => disk.IsInSyncOn(node) && disk.IsProtected
         && (input.AcceptsVms(node) || (!input.AcceptsVms(disk.Primary) && DestinationOf(input) is null));
 
     private static VmPlan? AdvanceMigration(VmInput input)

@@ -23,7 +23,7 @@ public static partial class VmPlanner
 
     private static VmFailover? FailoverOfShutdown(VmInput input, string node) =>
         input.Record.LastStop is { } stop && input.Now - stop.Time < RecoveryTime
-        && OtherNode(input.Disks[0], node) is var former && input.IsShuttingDown(former)
+        && input.Disks[0].Nodes.FirstOrDefault(other => other != node && input.IsShuttingDown(other)) is { } former
             ? NewFailover(input, node, $"{former} shuts down") with { Reboots = true }
             : null;
 

@@ -5,10 +5,10 @@ namespace Colo.Control;
 // A VM starts only where its kubelet would admit it, and is Protected only if its other node would.
 public static partial class VmPlanner
 {
-    /// <summary>The VM boots on the secondary of its disks if their primary lacks room. The disks then follow it.</summary>
+    /// <summary>The VM boots on a secondary of its disks if their primary lacks room. The disks then follow it.</summary>
     private static string NodeWithRoom(VmInput input, string node) =>
-        input.Room.LackNow(node) is not null && OtherNode(input.Disks[0], node) is [_, ..] other && input.AcceptsVms(other)
-        && input.Disks.All(disk => disk.IsProtected) && DiskWithoutCopyOn(input, other) is null && input.Room.LackNow(other) is null
+        input.Room.LackNow(node) is not null && OtherNode(input, node) is [_, ..] other && input.AcceptsVms(other)
+        && IsProtectedOn(input, other) && input.Room.LackNow(other) is null
             ? other
             : node;
 

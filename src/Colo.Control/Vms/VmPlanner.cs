@@ -195,9 +195,14 @@ public static partial class VmPlanner
             return $"the secondary VM on {node} has ended: {end}";
         }
 
-        if ((RolledBack(input) ?? input.Disks.FirstOrDefault(d => d.Primary != node && !(d.Secondary == node && d.IsInSync))) is { } disk)
+        if ((RolledBack(input) ?? input.Disks.FirstOrDefault(d => d.Primary != node && !d.IsInSyncOn(node))) is { } disk)
         {
             return $"the volume {disk.Volume} is not in sync on {node}";
+        }
+
+        if (input.Record is { Primary: not null, Failover: null } && primary.Answers && ThirdCopyOf(input) is { } third)
+        {
+            return third;
         }
 
         if (secondary.Stage != InstanceStage.InSync && (input.Record.Primary is null || input.Disks.Any(d => d.Primary == node)))
@@ -256,14 +261,14 @@ public static partial class VmPlanner
         string reason = end is null ? $"{primary.Node} does not answer" : $"the VM on {primary.Node} has ended: {end}";
         bool isCrashing = end is not null && (input.Now - primary.CreationTime < StableAfter || primary.Stage == InstanceStage.Launching);
         int earlierFailures = isCrashing ? record.PrimaryFailure?.Count ?? 0 : 0;
-        string other = OtherNode(input.Disks[0], primary.Node);
+        string other = OtherNode(input, primary.Node);
         VmFailover? failover =
             record.Secondary is { Stage: InstanceStage.InSync } secondary && input.Primary.State != VmState.PoweredOff
                 ? record.Failover ?? NewFailover(input, secondary.Node, reason)
             : end is null ? NewFailover(input, input.Disks[0].Primary, reason) with { Reboots = true }
 
             // The cause may be the node, for example its memory or its processor.
-            : earlierFailures > 0 && input.AcceptsVms(other) && input.Disks.All(d => d.IsProtected)
+            : earlierFailures > 0 && input.AcceptsVms(other) && IsProtectedOn(input, other)
                 ? NewFailover(input, other, reason) with { Reboots = true }
             : Rebooting(record.Failover);
         return Change(
@@ -323,7 +328,7 @@ public static partial class VmPlanner
                 new(VmEventReason.RequestAccepted, answer.Message));
         }
 
-        string node = record.Secondary?.Node ?? OtherNode(input.Disks[0], record.Primary!.Node);
+        string node = record.Secondary?.Node ?? OtherNode(input, record.Primary!.Node);
         return Change(
             record with
             {
@@ -378,8 +383,8 @@ public static partial class VmPlanner
         }
 
         return record.Failover is { } failover && record.Primary?.Node != failover.Node && !IsOverdue(input, failover)
-            && input.Disks.Where(disk => disk.Secondary == failover.Node && disk.IsInSync).ToList() is [_, ..] disks
-            ? FailingOver(failover) with { Switchovers = disks }
+            && input.Disks.Where(disk => disk.IsInSyncOn(failover.Node)).ToList() is [_, ..] disks
+            ? FailingOver(failover) with { Switchovers = disks, SwitchoverNode = failover.Node }
             : record is { Primary: null, Secondary: not null, Failover: { } waiting } ? FailingOver(waiting)
             : null;
     }
@@ -429,14 +434,14 @@ public static partial class VmPlanner
         // The disks return to the VM's node, because their secondary's node is the one on which the VM can continue.
         // A disk that is being added must answer the keeper.
         return plan.Next is null && record.Plug is not { Removes: false }
-            ? plan with { Switchovers = [.. input.Disks.Where(disk => MustReturn(input, disk, node))] }
+            ? plan with { Switchovers = [.. input.Disks.Where(disk => MustReturn(input, disk, node))], SwitchoverNode = node }
             : plan;
     }
 
     private static VmPlan PlaceSecondary(VmInput input, string node)
     {
         VmRecord record = input.Record;
-        string other = OtherNode(input.Disks[0], node);
+        string other = OtherNode(input, node);
         if (input.Disks.FirstOrDefault(disk => !disk.IsProtected) is { } unprotected)
         {
             return NotProtected(
@@ -458,12 +463,25 @@ public static partial class VmPlanner
             return NotProtected(VmStatusReason.DisksApart, Apart(input.Disks[0], distant));
         }
 
+        if (input.Disks.FirstOrDefault(disk => !disk.IsProtectedOn(other)) is { } behind)
+        {
+            return NotProtected(
+                VmStatusReason.NeedsSecondNode, $"needs a second node. The volume {behind.Volume} is not in sync on {other}");
+        }
+
         if (!input.WantsSecondary)
         {
+            string others = string.Join(" or ", input.Disks[0].Nodes.Where(n => n != node && IsProtectedOn(input, n)).Append(other)
+                .Distinct(StringComparer.Ordinal).Order(StringComparer.Ordinal));
             return input.ObstacleToReboot is { } toBoot ? NotProtected(toBoot.Name, $"it could not boot again: {toBoot.Message}")
                 : input.Spec.Protection.Suspended
                 ? NotProtected(VmStatusReason.Suspended, $"protection is suspended. If {node} is lost, the VM boots again on {other}")
-                : WithoutRoomOn(input, other) ?? Protected(input, $"runs on {node}, and boots again on {other} if {node} is lost");
+                : WithoutRoomOn(input, other) ?? Protected(input, $"runs on {node}, and boots again on {others} if {node} is lost");
+        }
+
+        if (ThirdCopyOf(input) is { } third)
+        {
+            return NotProtected(VmStatusReason.VolumeUnsuitable, third);
         }
 
         if (UnfitForLockstep(record.Machine) is { } unfit)
@@ -486,7 +504,7 @@ public static partial class VmPlanner
             return full;
         }
 
-        if (input.Disks.FirstOrDefault(disk => disk.Secondary != other) is { } away)
+        if (input.Disks.FirstOrDefault(disk => !disk.IsInSyncOn(other)) is { } away)
         {
             return NotProtected(VmStatusReason.DisksMoving, $"the primary of the volume {away.Volume} must leave {other} first");
         }
@@ -534,13 +552,35 @@ public static partial class VmPlanner
         new() { Node = node, Token = NewToken(input), CreationTime = input.Now };
 
     private static ObservedDisk? DiskWithoutCopyOn(VmInput input, string node) =>
-        input.Disks.FirstOrDefault(disk => disk.Primary != node && disk.Secondary != node);
+        input.Disks.FirstOrDefault(disk => !disk.Nodes.Contains(node));
 
-    private static string OtherNode(ObservedDisk disk, string node) => disk.Secondary == node ? disk.Primary : disk.Secondary;
+    private static bool IsProtectedOn(VmInput input, string node) => input.Disks.All(disk => disk.IsProtectedOn(node));
+
+    /// <summary>The best node for the VM besides the given one. It is empty if the disks have one copy.</summary>
+    private static string OtherNode(VmInput input, string node) => input.Disks[0] is { Others: [] } pair
+        ? pair.Secondary == node ? pair.Primary : pair.Secondary
+        : Ranked(input, input.Disks[0].Nodes.Where(other => other != node)).First();
+
+    /// <summary>The name breaks ties, because the order of the secondaries may change at any time.</summary>
+    private static IEnumerable<string> Ranked(VmInput input, IEnumerable<string> nodes) => nodes
+        .OrderBy(node => DiskWithoutCopyOn(input, node) is not null)
+        .ThenBy(node => !input.Disks.All(disk => disk.Primary == node || disk.IsProtectedOn(node)))
+        .ThenBy(node => !input.AcceptsVms(node))
+        .ThenBy(node => input.Room.LackNow(node) is not null)
+        .ThenBy(node => input.Record.Primary is { } primary && input.Room.LackAfterLoss(primary.Node, node) is not null)
+        .ThenBy(node => input.Group?.CountOn(node))
+        .ThenBy(node => node != input.Disks[0].Primary)
+        .ThenBy(node => node, StringComparer.Ordinal);
+
+    /// <summary>Such a volume could fail over to the node that has no secondary VM.</summary>
+    private static string? ThirdCopyOf(VmInput input) => input.Disks.FirstOrDefault(disk => disk.HasThirdCopy) is { } disk
+        ? $"the volume {disk.Volume} has three copies, but mode Lockstep needs two. Set its spec.replicas to 2, or use mode Restart"
+        : null;
 
     private static string Apart(ObservedDisk first, ObservedDisk other) =>
-        $"the volume {first.Volume} is on {first.Primary} and {first.Secondary}, but {other.Volume} is on {other.Primary} and "
-        + $"{other.Secondary}. {other.PendingMove ?? first.PendingMove ?? "The operator is moving them to the same two nodes"}";
+        $"the volume {first.Volume} is on {string.Join(" and ", first.Nodes)}, "
+        + $"but {other.Volume} is on {string.Join(" and ", other.Nodes)}. "
+        + (other.PendingMove ?? first.PendingMove ?? "The operator is moving them to the same nodes");
 
     private static VmFailover NewFailover(VmInput input, string node, string reason) =>
         new() { Node = node, Reason = reason, StartTime = input.Now };

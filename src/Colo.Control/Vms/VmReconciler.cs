@@ -307,10 +307,10 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         foreach (ObservedDisk disk in plan.Switchovers)
         {
             if (!switchovers.TryGetValue(disk.Volume, out (string Node, long At) last)
-                || last.Node != disk.Secondary || time.GetElapsedTime(last.At) >= gap)
+                || last.Node != plan.SwitchoverNode || time.GetElapsedTime(last.At) >= gap)
             {
-                await host.RequestSwitchoverAsync(disk.Volume, disk.Secondary, token);
-                switchovers[disk.Volume] = (disk.Secondary, time.GetTimestamp());
+                await host.RequestSwitchoverAsync(disk.Volume, plan.SwitchoverNode, token);
+                switchovers[disk.Volume] = (plan.SwitchoverNode, time.GetTimestamp());
             }
         }
     }

@@ -38,8 +38,8 @@ internal static class VmRecordRules
             CheckNewInstance(former, next, secondary);
             Assert(next.Migration is null, "no secondary VM starts during a migration");
             Assert(
-                input.Disks.All(disk => disk.IsInSync && disk.Secondary == secondary.Node),
-                "a secondary VM starts only on the node of its disks' secondaries in sync");
+                input.Disks.All(disk => disk.IsInSyncOn(secondary.Node) && !disk.HasThirdCopy),
+                "a secondary VM starts only on the node of its disks' only secondaries, which are in sync");
         }
         else if (next.Secondary is { Stage: InstanceStage.InSync } && former.Secondary?.Stage != InstanceStage.InSync)
         {
@@ -94,5 +94,5 @@ internal static class VmRecordRules
         instance.Token > former.LastToken && next.LastToken == instance.Token, "a new instance has a higher token than all earlier ones");
 
     private static bool HasAllDisks(VmInput input, VmInstance instance) =>
-        input.Disks.All(disk => disk.Primary == instance.Node || disk.Secondary == instance.Node);
+        input.Disks.All(disk => disk.Nodes.Contains(instance.Node));
 }

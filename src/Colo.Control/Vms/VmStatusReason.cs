@@ -99,7 +99,7 @@ public static class VmStatusReason
     /// <summary>A disk or a card is being added or removed, or waits for that.</summary>
     public const string HotPlug = "HotPlug";
 
-    /// <summary>The VM's volumes are not on the same two nodes.</summary>
+    /// <summary>The VM's volumes are not on the same nodes.</summary>
     public const string DisksApart = "DisksApart";
 
     /// <summary>A volume's primary must leave the node of the future secondary VM first.</summary>

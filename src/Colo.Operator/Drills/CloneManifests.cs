@@ -43,7 +43,7 @@ internal sealed class CloneManifests(ObjectMetadata standby, string drillId)
                 Disks =
                 [
                     .. spec.Disks.Where(disk => disk.Shared != true)
-                        .Select(disk => disk with { Volume = VolumeNameOf(disk), Size = null, Source = null, StoragePool = null }),
+                        .Select(disk => disk.WithVolume(VolumeNameOf(disk))),
                 ],
             },
         };

@@ -94,7 +94,7 @@ internal sealed class UnitExecutor(
         volume.Uid, volume.Holder(), volume.Round(), volume.Value.Status?.RecordFill?.Backup,
         volume.Value.Status?.RecordFill?.State == FillState.Complete, volume.Value.Status?.Consumers?.Count);
 
-    /// <summary>The VM comes first, so that its volumes get the same two nodes.</summary>
+    /// <summary>The VM comes first, so that its volumes get the same nodes.</summary>
     private async Task CreateAsync(Standby standby, Unit unit, BackupSet set, CancellationToken token)
     {
         (ProtectedVirtualMachine Vm, ReplicatedVolume[] Volumes)? defined = unit.IsVm ? await vms.ReadAsync(standby, set, token) : null;

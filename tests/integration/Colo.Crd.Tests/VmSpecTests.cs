@@ -82,6 +82,8 @@ public sealed class VmSpecTests(CrdFixture crd) : IAsyncLifetime
     [InlineData("{'disks': [{'name': 'a', 'volume': 'a', 'slot': 1}]}", "disks", "only with hardware version 3")]
     [InlineData("{'tpm': true, 'disks': [{'name': 'a', 'volume': 'a', 'slot': 1}, {'name': 'b', 'volume': 'b', 'slot': 1}]}",
         "disks", "share")]
+    [InlineData("{'disks': [{'name': 'a', 'volume': 'a', 'replicas': 3}]}", "disks", "only with a size")]
+    [InlineData("{'protection': {'mode': 'Lockstep'}, 'disks': [{'name': 'a', 'size': '1Gi', 'replicas': 3}]}", "disks", "mode Lockstep")]
     public async Task An_invalid_spec_is_rejected_with_the_reason(string fields, string path, string reason)
     {
         ShouldName(await CreateAsync(fields), path, reason);

@@ -42,7 +42,7 @@ public sealed class RoomLedger
     /// <summary>For the boot on <paramref name="node"/> after the death of <paramref name="lost"/>.</summary>
     public string? LackAfterLoss(VmDemand vm, string lost, string node) => Unknown.Contains(node, StringComparer.Ordinal)
         ? $"the operator cannot list the pods of {node}"
-        : Lack(vm, node, vm.Boot, claims[node].Where(other => (other.Node == lost || other.IsDisplaced) && other.GoesBefore(vm)));
+        : Lack(vm, node, vm.Boot, MovedTo(node, vm, lost));
 
     /// <summary>
     /// The nodes that should get no new copy of the VM's disks. A newcomer ranks last, also behind the VMs that are about to start or move.
@@ -95,6 +95,29 @@ public sealed class RoomLedger
             left[node] = room.Minus(requests);
             return true;
         }
+    }
+
+    /// <summary>
+    /// The VMs that get the node's room before the given one. A VM with three copies may boot on either node that is left. A VM without
+    /// that choice must expect it here. For a VM with the same choice it counts once, because the one takes the node that the other leaves.
+    /// </summary>
+    private IEnumerable<VmDemand> MovedTo(string node, VmDemand vm, string lost)
+    {
+        bool IsEarlier(VmDemand other) => (other.Node == lost || other.IsDisplaced) && other.GoesBefore(vm);
+        if (vm.Copies.Where(n => n != lost).Order(StringComparer.Ordinal).ToArray() is not [var first, var second] || node != second
+            || RoomOf(vm, first) is not { } left)
+        {
+            return claims[node].Where(IsEarlier);
+        }
+
+        HashSet<string> placed = new(StringComparer.Ordinal);
+        foreach (VmDemand other in claims[first].Where(other => IsEarlier(other) && left.LackFor(other.Boot) is null))
+        {
+            left = left.Minus(other.Boot);
+            placed.Add(other.Id);
+        }
+
+        return claims[node].Where(other => IsEarlier(other) && !placed.Contains(other.Id));
     }
 
     private string? Lack(VmDemand vm, string node, VmRoom pod, IEnumerable<VmDemand> earlier) =>

@@ -53,7 +53,7 @@ public sealed class RoomSteering
 
         Forget(now);
         DiskGroup steered = With(toLeave, Crowded(vm.IsDisplaced ? null : vm.Node));
-        if (group.IsNew && steered.Destination(nodes, out _) is [var first, _])
+        if (group.IsNew && steered.Destination(nodes, out _) is [var first, ..])
         {
             // The room on the second node depends on the first.
             steered = With(nodes.Where(n => n.Name != first).Select(n => new AvoidedNode(n.Name, "", RoomLedger.Weight)), Crowded(first));
@@ -87,7 +87,12 @@ public sealed class RoomSteering
     private AvoidedNode[] OfRunningVm(VmDemand vm, VmStatus? status, RoomLedger ledger, IReadOnlyList<NodeFacts> nodes, DateTimeOffset now)
     {
         bool hasMoved = moves.TryGetValue(vm.Id, out (AvoidedNode From, DateTimeOffset At) last) && now - last.At < Rest;
-        if (vm.IsDisplaced || vm.Copies.Where(node => node != vm.Node).ToArray() is not [var other]
+
+        // One node with room is enough, so a VM with three copies moves one only if its best node lacks room.
+        string? other = vm.Copies.Where(node => node != vm.Node)
+            .OrderBy(node => (!(hasMoved && node == last.From.Node), ledger.LackNow(vm, node) is not null))
+            .ThenBy(node => node, StringComparer.Ordinal).FirstOrDefault();
+        if (vm.IsDisplaced || other is null || !vm.Copies.Contains(vm.Node, StringComparer.Ordinal)
             || Find(nodes, other) is not { AgentAnswers: true } || vm.HasPodOn(other) || ledger.FreeOn(other) is null)
         {
             return [];

@@ -21,7 +21,7 @@ public sealed record VmDemand(string Id, VmRoom Boot)
     /// <summary>The node on which it runs, or null.</summary>
     public string? Node { get; init; }
 
-    /// <summary>The primary and the secondary of its disks.</summary>
+    /// <summary>The nodes that have a copy of its disks, the primary first.</summary>
     public IReadOnlyList<string> Copies { get; init; } = [];
 
     /// <summary>The nodes to which its disks move, or on which they are being placed.</summary>
@@ -61,7 +61,7 @@ public sealed record VmDemand(string Id, VmRoom Boot)
                 .Select(name => volumeOf(name)?.Status).OfType<ReplicatedVolumeStatus>()
                 .Where(disk => disk.CurrentPrimary.Length > 0),
         ];
-        string[] copies = [.. disks.Take(1).SelectMany(d => new[] { d.CurrentPrimary, d.CurrentSecondary }).Where(n => n.Length > 0)];
+        string[] copies = [.. disks.Select(disk => disk.Nodes().Where(n => n != disk.NextSecondary).ToArray()).MinBy(n => n.Length) ?? []];
         bool isHeld = vm.Status?.Reason switch
         {
             null or "" or VmStatusReason.NoRoom or VmStatusReason.WaitingForVm or VmStatusReason.NodeShuttingDown => false,

@@ -64,14 +64,11 @@ internal sealed class DiskGroups : IVolumeInput
             return vm.NewVolumeFor(disk, first) is { } planned ? new(key.Name, planned.Spec) { Exists = false } : null;
         }
 
-        (ReplicatedVolumeSpec spec, ReplicatedVolumeStatus status) = (volume.Value.Spec, volume.Value.Status ?? new());
+        ReplicatedVolumeStatus status = volume.Value.Status ?? new();
         return volume.IsBeingDeleted || status.Consumers is [_, ..] || OwnerOf(key)?.Metadata.Name != vm.Metadata.Name
             ? null
-            : new(key.Name, spec with { Size = status.Size ?? spec.Size }, status.CurrentPrimary, status.CurrentSecondary)
+            : GroupDisk.Of(volume.Value) with
             {
-                IsInSync = status.SecondaryState == SecondaryState.InSync,
-                NextSecondary = status.NextSecondary ?? "",
-                IsNextComplete = IsNextComplete(status),
                 DataBytes = watch.Cluster.Agents.LastReport(status.CurrentPrimary, volume.Value.DataUid)?.DataBytes ?? 0,
             };
     }
@@ -96,7 +93,7 @@ internal sealed class DiskGroups : IVolumeInput
 
     private void OnVolume(ResourceChange<ReplicatedVolume> change)
     {
-        if (PlaceOf(change.Old?.Value.Status) != PlaceOf(change.New?.Value.Status) && OwnerOf(change.Key) is { } vm)
+        if (PlaceOf(change.Old?.Value) != PlaceOf(change.New?.Value) && OwnerOf(change.Key) is { } vm)
         {
             QueueDisksOf(vm);
         }
@@ -115,8 +112,6 @@ internal sealed class DiskGroups : IVolumeInput
 
     private static string? NodeHeldBy(ProtectedVirtualMachine? vm) => vm?.Status?.HoldsNode == true ? NodeOf(vm) : null;
 
-    private static (string? Primary, string? Secondary, SecondaryState? State, bool MayLeave) PlaceOf(ReplicatedVolumeStatus? status) =>
-        (status?.CurrentPrimary, status?.CurrentSecondary, status?.SecondaryState, IsNextComplete(status));
-
-    private static bool IsNextComplete(ReplicatedVolumeStatus? status) => status is { NextSecondary: not null, Resync.Percent: >= 100 };
+    private static (int? Wanted, string? Primary, string Secondaries) PlaceOf(ReplicatedVolume? volume) =>
+        (volume?.Spec.Replicas, volume?.Status?.CurrentPrimary, string.Join(' ', volume?.Status?.Secondaries() ?? []));
 }

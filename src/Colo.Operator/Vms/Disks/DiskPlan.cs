@@ -43,7 +43,9 @@ internal sealed record DiskPlan
             null when first is null && vm.Spec.IsFirmwareDisk(disk) => plan,
             null => plan with { Create = wanted, Obstacle = new(VmStatusReason.VolumeNotReady, $"the volume {name} is being created") },
             { Metadata.DeletionTimestamp: not null } => plan,
-            _ => plan.ForExisting(disk, wanted.Spec, volume, volume.WasCreatedFor(vm, disk)),
+            _ => plan.ForExisting(
+                first is not null && vm.Spec.IsFirmwareDisk(disk) ? disk with { Replicas = wanted.Spec.Replicas } : disk,
+                wanted.Spec, volume, volume.WasCreatedFor(vm, disk)),
         };
     }
 
@@ -56,6 +58,7 @@ internal sealed record DiskPlan
         ReplicatedVolumeSpec next = spec with
         {
             Size = new(Math.Max(wanted.Size.Bytes, leastBytes)),
+            Replicas = disk.Replicas ?? spec.Replicas,
 
             // A volume that was used and now lacks its content is being restored.
             Source = isOwn && lacksContent && !IsUsed ? wanted.Source : spec.Source,

@@ -103,6 +103,7 @@ internal sealed class DiskProvisioner(
             [
                 Set("/metadata/resourceVersion", seen.Metadata.ResourceVersion),
                 Set("/spec/size", plan.Update!.Size),
+                Set("/spec/replicas", plan.Update.Replicas),
                 Set("/spec/source", plan.Update.Source),
             ],
             subresource: null, token);

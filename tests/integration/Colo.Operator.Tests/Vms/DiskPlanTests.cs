@@ -20,4 +20,23 @@ public sealed class DiskPlanTests
 
         DiskPlan.Of(vm, disk, restored).Update.ShouldBeNull();
     }
+
+    [Theory]
+    [InlineData(2, 3, 3)]
+    [InlineData(3, 2, 2)]
+    [InlineData(3, null, 3)]
+    public void A_volume_gets_the_replicas_of_its_disk_and_the_firmware_follows(int before, int? wanted, int expected)
+    {
+        VmDiskSpec disk = new() { Name = "root", Size = new(1 << 20), Replicas = before };
+        ProtectedVirtualMachine vm =
+            new() { Metadata = new() { Name = "erp" }, Spec = new() { Memory = new(1 << 30), Tpm = true, Disks = [disk] } };
+        VmDiskSpec firmware = vm.Spec.AllDisks.Single(vm.Spec.IsFirmwareDisk);
+        (ReplicatedVolume root, ReplicatedVolume variables) = (vm.NewVolumeFor(disk)!, vm.NewVolumeFor(firmware)!);
+        (root.Spec.Replicas, variables.Spec.Replicas).ShouldBe((before, before));
+
+        root = root with { Spec = DiskPlan.Of(vm, disk with { Replicas = wanted }, root).Update ?? root.Spec };
+
+        root.Spec.Replicas.ShouldBe(expected);
+        (DiskPlan.Of(vm, firmware, variables, root).Update ?? variables.Spec).Replicas.ShouldBe(expected);
+    }
 }

@@ -106,6 +106,43 @@ public sealed class LossForecastTests
         LossForecast.Of("a", nodes, disks, [Vm(null)], null).Volumes.Select(v => v.RebuiltOn).Distinct().Single().ShouldNotBeNull();
     }
 
+    [Theory]
+    [InlineData("a", SecondaryState.InSync, LossOutcome.FailsOver, "b")]
+    [InlineData("b", SecondaryState.InSync, LossOutcome.Continues, "a")]
+    [InlineData("c", SecondaryState.Stale, LossOutcome.Continues, "a")]
+    public void Each_of_three_copies_is_rebuilt_on_a_fourth_node(string dead, SecondaryState third, LossOutcome outcome, string serving)
+    {
+        VolumeLoss loss = LossForecast.Of(dead, [.. Nodes, Node("d", 100)], [Three("v", third)], [], null).Volumes.ShouldHaveSingleItem();
+
+        (loss.Outcome, loss.Detail, loss.RebuiltOn).ShouldBe((outcome, serving, "d"));
+        LossForecast.Of(dead, Nodes, [Three("v", third)], [], null).Volumes.Single().NoRebuild.ShouldBe("there is no fourth node");
+    }
+
+    [Fact]
+    public void A_vm_with_three_copies_reboots_on_the_node_that_answers_and_has_room()
+    {
+        ReplicatedVolume[] disks = [Three("root", SecondaryState.InSync), Three("data", SecondaryState.InSync)];
+
+        foreach (NodeFacts b in new[] { Nodes[1] with { AgentAnswers = false }, Nodes[1] with { VmRoom = new(0, 0, 0, 0) } })
+        {
+            VmLoss loss = LossForecast.Of("a", [Nodes[0], b, Nodes[2]], disks, [Vm(null)], null).Vms.ShouldHaveSingleItem();
+            (loss.Outcome, loss.Detail).ShouldBe((LossOutcome.Reboots, "c"));
+        }
+    }
+
+    private static ReplicatedVolume Three(string name, SecondaryState third)
+    {
+        ReplicatedVolume pair = Volume(name, "a", "b");
+        return pair with
+        {
+            Spec = pair.Spec with { Replicas = 3 },
+            Status = pair.Status! with
+            {
+                OtherSecondaries = [new("c", third)], Replicas = [.. pair.Status.Replicas, Replica("c", Role.Secondary)],
+            },
+        };
+    }
+
     private static NodeFacts Node(string name, long freeGiB) =>
         new(name) { AgentAnswers = true, Pools = new Dictionary<string, PoolFacts> { ["default"] = new(freeGiB << 30) } };
 

@@ -35,6 +35,17 @@ public sealed class RoomTests
     }
 
     [Fact]
+    public void VMs_with_three_copies_share_the_room_of_both_other_nodes()
+    {
+        VmDemand[] vms = [.. Enumerable.Range(1, 3).Select(i => Vm($"vm{i}", 2, token: i) with { Copies = ["a", "c", "b"] })];
+        VmDemand pair = Vm("pair", 2, token: 2) with { Copies = ["a", "c"] };
+        RoomLedger ledger = Ledger(vms, 0, 2, 2);
+
+        vms.Select(vm => "bc".Any(node => ledger.LackAfterLoss(vm, "a", $"{node}") is null)).ShouldBe([true, true, false]);
+        Ledger([vms[0], pair], 0, 2, 2).LackAfterLoss(pair, "a", "c").ShouldNotBeNull();
+    }
+
+    [Fact]
     public void After_the_loss_no_VM_overtakes_one_that_was_protected()
     {
         VmDemand young = Vm("young", 2, token: 9) with { Node = null, IsDisplaced = true };
