@@ -197,7 +197,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               disks:
-                description: "The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It cannot have the name firmware with hardware version 3. It is reserved for the UEFI variables and the TPM. It can have the device Ide at most 4 times, and not with hardware version 3, whose chipset has only Sata. It cannot begin with the device Pvscsi or LsiSas, because the UEFI firmware has no driver for them. Boot from Sata. It can be shared only with hardware version 3, the device Cdrom, and a volume without a size. It must not all be shared, because the VM runs on the nodes of its own disks. It can have slots only with hardware version 3, and must not share one. It must have different names and different volumes. It must each have a size, or else a volume without source and storagePool. It can be ejected only with the device Cdrom. It must have valid sources: source must have at most one of url, nbd, volume and pvc. It must have valid sources: source.snapshot cannot be combined with url, nbd, volume or pvc. It must have valid sources: source.upload cannot be combined with another source. It must have valid sources: source.checksum needs source.url or source.nbd. It must have valid sources: source.format needs source.url. It must have valid sources: source.secretName needs source.url."
+                description: "The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It cannot have the name firmware with hardware version 3. It is reserved for the UEFI variables and the TPM. It can have the device Ide at most 4 times, and not with hardware version 3, whose chipset has only Sata. It cannot begin with the device Pvscsi or LsiSas, because the UEFI firmware has no driver for them. Boot from Sata. It can be shared only with hardware version 3, the device Cdrom, and a volume without a size. It must not all be shared, because the VM runs on the nodes of its own disks. It can have slots only with hardware version 3, and must not share one. It must have different names and different volumes. It must each have a size, or else a volume without source and storagePool. It can set replicas only with a size. Otherwise set spec.replicas of the volume. It must have 2 replicas in mode Lockstep, because a disk must fail over to the node of the secondary VM. It can be ejected only with the device Cdrom. It must have valid sources: source must have at most one of url, nbd, volume and pvc. It must have valid sources: source.snapshot cannot be combined with url, nbd, volume or pvc. It must have valid sources: source.upload cannot be combined with another source. It must have valid sources: source.checksum needs source.url or source.nbd. It must have valid sources: source.format needs source.url. It must have valid sources: source.secretName needs source.url."
                 type: array
                 items:
                   type: object
@@ -278,6 +278,12 @@ spec:
                       type: string
                       maxLength: 63
                       pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                    replicas:
+                      description: Number of copies of the volume. You can change it while the VM runs. Without it, a new volume has 2, and an existing one keeps its number. Mode Lockstep needs 2. This field must be from 2 to 3.
+                      type: integer
+                      format: int32
+                      minimum: 2
+                      maximum: 3
                     device:
                       description: "The device that the guest sees. Virtio: The guest needs a driver for virtio-blk. Sata: An emulated SATA disk, for a guest without that driver. Cdrom: A read-only SATA drive, for an ISO image. Pvscsi: VMware's paravirtual SCSI controller. UEFI cannot boot from it. LsiSas: The controller LSI SAS1068, which VMware calls LSI Logic SAS. UEFI cannot boot from it. Ide: An emulated IDE disk. Hardware version 3 has none."
                       type: string
@@ -579,6 +585,12 @@ spec:
               fieldPath: .disks
             - rule: "self.disks.all(d, has(d.size) || (has(d.volume) && !has(d.source) && !has(d.storagePool)))"
               message: must each have a size, or else a volume without source and storagePool
+              fieldPath: .disks
+            - rule: "self.disks.all(d, has(d.size) || !has(d.replicas))"
+              message: can set replicas only with a size. Otherwise set spec.replicas of the volume
+              fieldPath: .disks
+            - rule: "self.protection.mode != 'Lockstep' || self.disks.all(d, !has(d.replicas) || d.replicas == 2)"
+              message: must have 2 replicas in mode Lockstep, because a disk must fail over to the node of the secondary VM
               fieldPath: .disks
             - rule: "self.disks.all(d, !has(d.ejected) || !d.ejected || d.device == 'Cdrom')"
               message: can be ejected only with the device Cdrom

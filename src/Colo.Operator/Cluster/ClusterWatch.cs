@@ -73,8 +73,7 @@ public sealed class ClusterWatch : IDisposable
         leases.Changed += OnLease;
         nodes.Changed += OnNode;
         watcher.Changed += OnAgent;
-        queue.IsUrgent = key =>
-            Volume(key)?.Value.Status is { } status && (IsUnreachable(status.CurrentPrimary) || IsUnreachable(status.CurrentSecondary));
+        queue.IsUrgent = key => Volume(key)?.Value.Status?.Nodes().Any(IsUnreachable) == true;
     }
 
     /// <summary>Why a volume may hold data, although its status says that it has never served.</summary>

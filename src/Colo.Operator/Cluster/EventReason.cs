@@ -14,13 +14,13 @@ public static class EventReason
     /// <summary>Normal on a volume. The disk has reached a larger size.</summary>
     public const string Grown = "Grown";
 
-    /// <summary>Normal on a volume. Both replicas hold the content of <c>spec.source</c>.</summary>
+    /// <summary>Normal on a volume. All replicas hold the content of <c>spec.source</c>.</summary>
     public const string Filled = "Filled";
 
     /// <summary>Warning on a volume. The content of <c>spec.source</c> could not be copied. The message names the cause.</summary>
     public const string FillFailed = "FillFailed";
 
-    /// <summary>Normal on a volume. Both nodes hold every acknowledged write.</summary>
+    /// <summary>Normal on a volume. At least two nodes hold every acknowledged write.</summary>
     public const string Protected = "Protected";
 
     /// <summary>Warning on a volume. The volume has lost its protection. The message names the cause.</summary>
@@ -28,6 +28,12 @@ public static class EventReason
 
     /// <summary>Warning on a volume. A checkpoint could not be taken.</summary>
     public const string CheckpointFailed = "CheckpointFailed";
+
+    /// <summary>Normal on a volume. All three copies hold every acknowledged write.</summary>
+    public const string FullyReplicated = "FullyReplicated";
+
+    /// <summary>Warning on a volume. It can fail over, but has fewer copies in sync than <c>spec.replicas</c>.</summary>
+    public const string CopyMissing = "CopyMissing";
 
     /// <summary>Warning on a volume. The secondary starts to take over from the primary.</summary>
     public const string FailingOver = "FailingOver";
@@ -38,7 +44,7 @@ public static class EventReason
     /// <summary>Normal on a volume. A planned change of the primary is complete.</summary>
     public const string SwitchedOver = "SwitchedOver";
 
-    /// <summary>Normal on a volume. A resync between the two copies has started.</summary>
+    /// <summary>Normal on a volume. A resync of a secondary has started.</summary>
     public const string ResyncStarted = "ResyncStarted";
 
     /// <summary>Normal on a volume. A move of the secondary has begun, ended or was cancelled.</summary>

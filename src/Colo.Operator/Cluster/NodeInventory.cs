@@ -128,8 +128,9 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         Dictionary<string, V1Node> nodes = cluster.Nodes.ToDictionary(n => n.Metadata.Name, n => n.Value, StringComparer.Ordinal);
         ILookup<string, Resource<ReplicatedVolume>> primaries =
             cluster.Volumes.ToLookup(v => v.Value.Status?.CurrentPrimary ?? "", StringComparer.Ordinal);
-        ILookup<string, Resource<ReplicatedVolume>> secondaries =
-            cluster.Volumes.ToLookup(v => v.Value.Status?.NextSecondary ?? v.Value.Status?.CurrentSecondary ?? "", StringComparer.Ordinal);
+        ILookup<string, Resource<ReplicatedVolume>> secondaries = cluster.Volumes
+            .SelectMany(volume => volume.Value.Status?.Secondaries() ?? [], (volume, copy) => (copy.Node, volume))
+            .ToLookup(copy => copy.Node, copy => copy.volume, StringComparer.Ordinal);
 
         // A reachable agent counts even without a Node object, because a cluster without kubelets has none.
         IEnumerable<string> names =
@@ -181,7 +182,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
     private long IncomingBytes(ReplicatedVolume volume, string node, PoolStatus pool)
     {
         bool receives = volume.Spec.StoragePool == pool.Name && !reservations.ContainsKey((node, volume.DataUid))
-            && volume.Status is { NextSecondary: not null } or { SecondaryState: not SecondaryState.InSync };
+            && !volume.Status!.Candidates().Contains(node);
         long DataOn(string copy) => cluster.Agents.LastReport(copy, volume.DataUid)?.DataBytes ?? 0;
         return receives ? Math.Clamp(DataOn(volume.Status!.CurrentPrimary) - DataOn(node), 0, VolumeRules.MaxSizeBytes) : 0;
     }

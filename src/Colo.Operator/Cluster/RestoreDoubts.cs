@@ -8,7 +8,7 @@ namespace Colo.Operator.Cluster;
 
 /// <summary>
 /// Finds the copies that may be newer than a restored record. An agent reports a restore of etcd in its Lease. A volume is then in doubt
-/// until both its copies have confirmed the record, and the Leases of its nodes list it meanwhile.
+/// until its copies in sync have confirmed the record, and the Leases of its nodes list it meanwhile.
 /// </summary>
 /// <remarks>
 /// An agent may lie. So no report of a restore brings back the doubt about a record that this process has seen confirmed, unless it has
@@ -41,7 +41,7 @@ public sealed class RestoreDoubts(Informer<V1Lease> leases, AgentWatcher agents)
         bool wasConfirmed = confirmed.TryGetValue(record.Uid, out (long Term, long Revision) last)
             && last.Term <= record.Term && last.Revision <= record.Revision;
         bool isInSync = record.SecondaryState == SecondaryState.InSync;
-        string[] nodes = isInSync ? [.. new[] { record.Primary, record.Secondary }.Where(n => !(Confirms(n, record) ?? wasConfirmed))] : [];
+        string[] nodes = isInSync ? [.. record.Candidates.Prepend(record.Primary).Where(n => !(Confirms(n, record) ?? wasConfirmed))] : [];
         if (wasConfirmed || (isInSync && nodes.Length == 0))
         {
             confirmed[record.Uid] = (record.Term, record.Revision);

@@ -52,7 +52,12 @@ public static class StatusEvents
             yield return new(
                 EventReason.Provisioned,
                 $"{now.CurrentPrimary} serves the guest"
-                + (now.CurrentSecondary.Length > 0 ? $", {now.CurrentSecondary} holds the second copy" : " from the only copy"));
+                + now.Secondaries() switch
+                {
+                    [] => " from the only copy",
+                    [var second] => $", {second.Node} holds the second copy",
+                    var others => $", {string.Join(" and ", others.Select(copy => copy.Node))} hold the other copies",
+                });
         }
 
         if (now.Size?.Bytes > before.Size?.Bytes)
@@ -86,11 +91,12 @@ public static class StatusEvents
         bool isNow = Holds(now, ConditionType.Resyncing);
         if (!was && isNow)
         {
-            yield return new(EventReason.ResyncStarted, $"{now.CurrentPrimary} resyncs {now.CurrentSecondary}");
+            yield return new(EventReason.ResyncStarted, $"{now.CurrentPrimary} resyncs {Behind(now)}");
         }
         else if (was && !isNow && now.SecondaryState == SecondaryState.InSync)
         {
-            yield return new(EventReason.ResyncFinished, $"{now.CurrentSecondary} is in sync");
+            string[] nodes = [.. now.Candidates()];
+            yield return new(EventReason.ResyncFinished, $"{string.Join(" and ", nodes)} {(nodes.Length > 1 ? "are" : "is")} in sync");
         }
 
         foreach (VolumeError dropped in now.Errors.Where(e => e.Name == VolumeStatusBuilder.OlderContentDropped).Except(before.Errors))
@@ -104,11 +110,31 @@ public static class StatusEvents
         }
     }
 
+    /// <summary>The record may be ahead of the condition, and then calls every copy InSync.</summary>
+    private static string? Behind(ReplicatedVolumeStatus status) =>
+        status.Secondaries().MinBy(copy => (copy.State != SecondaryState.Syncing, copy.State == SecondaryState.InSync))?.Node;
+
+    private static string Holders(ReplicatedVolumeStatus status) =>
+        $"{string.Join(" and ", status.Candidates().Prepend(status.CurrentPrimary))} hold every write";
+
     private static IEnumerable<VolumeEvent> Protection(ReplicatedVolumeStatus before, ReplicatedVolumeStatus now)
     {
         if (!Holds(before, ConditionType.Protected) && Holds(now, ConditionType.Protected))
         {
-            yield return new(EventReason.Protected, $"{now.CurrentPrimary} and {now.CurrentSecondary} hold every write");
+            yield return new(EventReason.Protected, Holders(now));
+        }
+
+        // The Events Protected and Degraded cover a volume with two copies. A new volume lacks its third copy until that is filled.
+        (VolumeCondition? was, VolumeCondition? all) =
+            (Condition(before, ConditionType.FullyReplicated), Condition(now, ConditionType.FullyReplicated));
+        if (all is { Status: "True" } && was is { Status: "False" } && now.CopiesInSync > 2)
+        {
+            yield return new(EventReason.FullyReplicated, Holders(now));
+        }
+        else if (all is { Status: "False", Reason: not ConditionReason.Syncing } && Holds(now, ConditionType.Protected)
+            && (all.Reason != was?.Reason || !Holds(before, ConditionType.Protected)))
+        {
+            yield return new(EventReason.CopyMissing, all.Message, IsWarning: true);
         }
 
         if (!Holds(before, ConditionType.Degraded) && Holds(now, ConditionType.Degraded))

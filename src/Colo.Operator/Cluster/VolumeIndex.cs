@@ -20,7 +20,7 @@ internal sealed class VolumeIndex
     /// <summary>More than one only if a status was forged.</summary>
     public IReadOnlyList<ObjectKey> OfUid(string uid) => [.. byUid.ReferrersOf(KeyOf(uid)).Select(volume => volume.Key)];
 
-    /// <summary>The volumes with a replica, a role, a consumer or a finalizer on this node, and those that are not placed yet.</summary>
+    /// <summary>The volumes with a replica, a role, a consumer or a finalizer on this node, and those that lack a node.</summary>
     public IEnumerable<ObjectKey> OfNode(string node) =>
         byNode.ReferrersOf(KeyOf(node)).Concat(byNode.ReferrersOf(Unplaced)).Select(volume => volume.Key);
 
@@ -31,10 +31,10 @@ internal sealed class VolumeIndex
         string[] replicas =
         [
             .. (volume.Metadata.Finalizers ?? []).Where(VolumeFinalizers.IsOfNode).Select(f => f[VolumeFinalizers.NodePrefix.Length..])
-                .Union([volume.Status?.CurrentPrimary ?? "", volume.Status?.CurrentSecondary ?? ""], StringComparer.Ordinal)
+                .Union(volume.Status?.Nodes() ?? [], StringComparer.Ordinal)
                 .Where(node => node.Length > 0),
         ];
         IEnumerable<ObjectKey> nodes = replicas.Concat(volume.Status?.Consumers?.Select(c => c.Node) ?? []).Select(KeyOf);
-        return replicas.Length < 2 ? nodes.Append(Unplaced) : nodes;
+        return replicas.Length < Math.Max(volume.Spec.Replicas, 2) ? nodes.Append(Unplaced) : nodes;
     }
 }

@@ -23,7 +23,7 @@ internal sealed class ControlPlaneCondition(ClusterWatch cluster, TimeProvider t
     public VolumeCondition? Of(ObjectKey volume, VolumeCondition? before, ReplicatedVolumeStatus status)
     {
         ControlPlaneLayout layout = Layout();
-        string[] nodes = [.. ((string[])[status.CurrentPrimary, status.CurrentSecondary]).Where(node => node.Length > 0)];
+        string[] nodes = [.. status.Nodes()];
 
         // A published condition cannot be removed, so it becomes Unknown if the last role disappears.
         return nodes.Length > 0 && (layout.IsVisible || before is not null) ? layout.ConditionOf(nodes) : before;

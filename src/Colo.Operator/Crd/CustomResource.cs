@@ -25,6 +25,8 @@ public sealed class CustomResource
             new("Primary", "string", ".status.currentPrimary"),
             new("Secondary", "string", ".status.currentSecondary"),
             new("Sync", "string", ".status.secondaryState", "State of the secondary."),
+            new("Copies", "integer", ".status.copiesInSync", "Number of copies in sync, including the primary."),
+            new("Wanted", "integer", ".spec.replicas", "Number of copies that the volume should have."),
             new("Checkpoint", "date", ".status.checkpoint.lastTime", "Time since the last checkpoint."),
             new("Size", "string", ".status.size"),
             new("Age", "date", ".metadata.creationTimestamp"),

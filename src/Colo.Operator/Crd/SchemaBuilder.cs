@@ -26,6 +26,7 @@ internal static class SchemaBuilder
         // A CEL rule reads the size, so it needs a bound. Every quantity fits.
         root.At("status.size").With(("maxLength", 32));
         root.At("status.replicas").With(("x-kubernetes-list-type", "map"), ("x-kubernetes-list-map-keys", new JsonArray("node")));
+        root.At("status.otherSecondaries").With(("x-kubernetes-list-type", "atomic"), ("maxItems", VolumeRecord.MaxSecondaries - 1));
         root.At("status.consumers").With(("x-kubernetes-list-type", "atomic"));
         root.At("status.errors").With(("x-kubernetes-list-type", "atomic"));
         return root;

@@ -112,8 +112,7 @@ internal sealed partial class DrainController(
     /// <summary>A replica that only a finalizer names has no role. It does not count, because a tenant can write any finalizer.</summary>
     private static IEnumerable<string> NodesOf(ReplicatedVolumeStatus? status) => status is null
         ? []
-        : status.Replicas.Where(r => r.Role != Role.None).Select(r => r.Node)
-            .Union([status.CurrentPrimary, status.CurrentSecondary], StringComparer.Ordinal);
+        : status.Replicas.Where(r => r.Role != Role.None).Select(r => r.Node).Union(status.Nodes(), StringComparer.Ordinal);
 
     private void ReportWaits(Dictionary<string, DrainPlan> plans)
     {

@@ -36,7 +36,8 @@ internal sealed record DrainPlan(bool NeedsGuard, string? WaitReason = null);
 
 /// <summary>
 /// A node with a copy has a guard before any drain begins, so a slow or absent operator delays a drain instead of missing it. The guard is
-/// removed when each of the node's volumes is served by a guarded node that stays, and its VMs have left.
+/// removed when each of the node's volumes is served by a guarded node that stays, and its VMs have left. A volume with three copies
+/// also keeps a secondary in sync.
 /// </summary>
 internal static class DrainPlanner
 {
@@ -53,7 +54,7 @@ internal static class DrainPlanner
         string[] obstacles =
         [
             .. from volume in node.Volumes
-               let obstacle = Obstacle(volume, nodes) ?? UnfinishedMove(volume.Status, node)
+               let obstacle = Obstacle(volume, nodes) ?? UnfinishedMove(volume.Status, node) ?? LastSecondary(volume, node, nodes)
                where obstacle is not null
                select $"{volume.Metadata.Namespace}/{volume.Metadata.Name}: {obstacle}",
 
@@ -110,7 +111,8 @@ internal static class DrainPlanner
     /// <summary>The copy on an excluded node is leaving. The volume would have one copy if the node stopped before that.</summary>
     private static string? UnfinishedMove(ReplicatedVolumeStatus? status, DrainNode node)
     {
-        if (status is null or { Phase: VolumePhase.Deleting } || status.CurrentSecondary != node.Name)
+        if (status is null or { Phase: VolumePhase.Deleting } || node.Name == status.NextSecondary
+            || !status.Secondaries().Any(copy => copy.Node == node.Name))
         {
             return null;
         }
@@ -118,6 +120,25 @@ internal static class DrainPlanner
         bool cannotMove = status.Conditions.Any(
             c => c is { Type: ConditionType.SpecApplied, Reason: UnappliedSpec.NoPlacement or UnappliedSpec.InvalidSpec });
         return status.NextSecondary is not null || (node.IsExcluded && !cannotMove) ? status.Message : null;
+    }
+
+    /// <summary>
+    /// A volume has three copies so that it can still fail over during maintenance. So a drain waits for a copy that is away or catches up.
+    /// A cordon of that copy's node is no reason to wait, because a tool may cordon many nodes and then drain them in any order.
+    /// </summary>
+    private static string? LastSecondary(ReplicatedVolume volume, DrainNode node, IReadOnlyDictionary<string, DrainNode> nodes)
+    {
+        if (volume is not { Spec.Replicas: > 2, Status: { Phase: not VolumePhase.Deleting } status } || !node.AgentAnswers
+            || !status.Candidates().Contains(node.Name))
+        {
+            return null;
+        }
+
+        SecondaryCopy[] others = [.. status.Secondaries().Where(copy => copy.Node != node.Name)];
+        return others is [var absent, ..]
+            && !others.Any(copy => copy.State == SecondaryState.InSync && nodes.GetValueOrDefault(copy.Node) is { AgentAnswers: true })
+                ? $"it would have only one copy, until that on {absent.Node} is in sync"
+                : null;
     }
 
     private static string? Unapplied(ReplicatedVolumeStatus status) =>

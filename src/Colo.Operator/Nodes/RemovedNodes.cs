@@ -98,8 +98,7 @@ internal sealed class RemovedNodes(
     /// <summary>The phase may be outdated, so the agents must also report their copies now.</summary>
     private bool IsCompleteWithout(Resource<ReplicatedVolume> volume, string node) =>
         volume.Value.Status is { RecordRevision: not null } status && status.HasWantedCopies()
-        && new[] { status.CurrentPrimary, status.CurrentSecondary }.Where(other => other.Length > 0)
-            .All(other => other != node && HasFinalizer(volume, other) && IsInService(other, volume.Value));
+        && status.Nodes().All(other => other != node && HasFinalizer(volume, other) && IsInService(other, volume.Value));
 
     private bool IsInService(string node, ReplicatedVolume volume) =>
         cluster.Agents.Describe(node) is { Answers: true } agent
@@ -108,7 +107,7 @@ internal sealed class RemovedNodes(
             : v.State == ReplicaState.Running));
 
     private bool MayWaitFor(Resource<ReplicatedVolume> volume, string node) =>
-        volume.Value.Status is not { RecordRevision: not null } status || status.CurrentPrimary == node || status.CurrentSecondary == node
+        volume.Value.Status is not { RecordRevision: not null } status || status.Nodes().Contains(node)
         || cluster.UnheardNodesFor(volume).Contains(node, StringComparer.Ordinal);
 
     /// <summary>The resource version makes the patch fail if the record has changed since the check.</summary>

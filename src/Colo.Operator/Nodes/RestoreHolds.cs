@@ -1,3 +1,4 @@
+using Colo.Contracts;
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
@@ -35,7 +36,7 @@ internal sealed class RestoreHolds(IKubernetes api, ClusterWatch cluster, TimePr
         ILookup<string, string> doubted = cluster.Volumes.Select(volume => volume.Value)
             .Where(volume => cluster.Restores.UnconfirmedNodesOf(volume).Length > 0)
             .SelectMany(
-                volume => new[] { volume.Status!.CurrentPrimary, volume.Status.CurrentSecondary },
+                volume => volume.Status!.Nodes(),
                 (volume, node) => (Lease: AgentLease.NamePrefix + node, Uid: volume.DataUid))
             .ToLookup(pair => pair.Lease, pair => pair.Uid, StringComparer.Ordinal);
         try

@@ -91,7 +91,7 @@ internal sealed class Subresources(
         try
         {
             return Placement.ChooseRelay(
-                uid, volume?.Spec.Placement ?? new(), [volume?.Status?.CurrentPrimary, volume?.Status?.CurrentSecondary], facts);
+                uid, volume?.Spec.Placement ?? new(), [.. volume?.Status?.Nodes() ?? []], facts);
         }
         catch (PlacementException e)
         {

@@ -49,7 +49,7 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
             }
         }
 
-        metrics.ShowDamage(session.Volume.Key, outcome.Status);
+        metrics.Show(session.Volume.Key, outcome.Status);
         ReportConsumers(session, outcome);
         ReportMove(session, outcome);
         ReportRollback(session, outcome);
@@ -101,7 +101,8 @@ internal sealed class EventReporter(ClusterWatch cluster, VolumeEventSender even
         {
             events.Send(session.Volume, new(
                 EventReason.RolledBack,
-                $"{record.Secondary} may have unreplicated writes from before term {record.Term}. The resync replaces any such blocks "
+                $"{(record.OtherSecondaries is [] ? record.Secondary : "a secondary")} may have unreplicated writes "
+                + $"from before term {record.Term}. The resync replaces any such blocks "
                 + $"with those of {record.Primary}. They lie within {new ByteQuantity(primary.RolledBackBytes).ToDisplayString()} "
                 + "of recently used regions, most of which may be unchanged",
                 IsWarning: true));

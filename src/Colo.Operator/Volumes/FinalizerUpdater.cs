@@ -34,8 +34,8 @@ internal sealed class FinalizerUpdater(IKubernetes api, VolumeEventSender events
 
     public async Task ReleaseAsync(VolumeSession session, VolumeOutcome outcome, CancellationToken token)
     {
-        string[] named = session.Volume.IsBeingDeleted || outcome.Seen.Record is not { } record ? [] : [record.Primary, record.Secondary];
-        foreach (string node in outcome.Deleted.Except(named, StringComparer.Ordinal))
+        VolumeRecord? record = session.Volume.IsBeingDeleted ? null : outcome.Seen.Record;
+        foreach (string node in outcome.Deleted.Where(node => node != record?.Primary && record?.ReplicatesTo(node) != true))
         {
             await RemoveAsync(session, VolumeFinalizers.OfNode(node), token);
         }

@@ -87,6 +87,7 @@ internal sealed class VolumeAdmission(
     internal static bool AwaitsRecordChange(VolumePlan plan, VolumeInput input) =>
         plan is { State: VolumeState.PrimarySuspect or VolumeState.SecondaryLost, Actions.Count: 0, Consumers.Change: null, Reminder: null }
         && input.Record is { SecondaryState: SecondaryState.InSync } record
-        && input.Replica(plan.State == VolumeState.PrimarySuspect ? record.Primary : record.Secondary) is { Answers: false } silent
-        && silent.SilentFor > MissedRenewal && (silent.SilentFor - input.Spec.Failover.HeartbeatTimeout.Value).Duration() < TimeoutMargin;
+        && (plan.State == VolumeState.PrimarySuspect ? [record.Primary] : record.Candidates).Select(input.Replica).Any(
+            copy => copy is { Answers: false } && copy.SilentFor > MissedRenewal
+                && (copy.SilentFor - input.Spec.Failover.HeartbeatTimeout.Value).Duration() < TimeoutMargin);
 }

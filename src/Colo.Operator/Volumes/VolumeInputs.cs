@@ -43,9 +43,7 @@ internal sealed class VolumeInputs(
     public void StartPodChecks(VolumeSession session, VolumePlan plan) => pods.Start(session.Volume, session.PodChecks, plan.Consumers);
 
     private static IEnumerable<string> NamedIn(ReplicatedVolumeStatus? status) =>
-        status is null
-            ? []
-            : status.Replicas.Select(r => r.Node).Append(status.CurrentPrimary).Append(status.CurrentSecondary).Where(n => n.Length > 0);
+        status is null ? [] : status.Replicas.Select(r => r.Node).Concat(status.Nodes()).Where(n => n.Length > 0);
 
     /// <summary>The rebuild of the record must wait for these nodes, even if they have not joined the new cluster yet.</summary>
     private IEnumerable<string> AwaitedNodesOf(Resource<ReplicatedVolume> volume) =>

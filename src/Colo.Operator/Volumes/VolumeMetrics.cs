@@ -13,6 +13,7 @@ internal sealed class VolumeMetrics
     private readonly ObjectSeries info;
     private readonly ObjectSeries replicas;
     private readonly ObjectSeries wantedCopies;
+    private readonly ObjectSeries copiesInSync;
     private readonly ObjectSeries unreadable;
     private readonly Counter failovers;
     private readonly Counter switchovers;
@@ -31,6 +32,7 @@ internal sealed class VolumeMetrics
             "claim", "primary", "secondary");
         replicas = metrics.Gauge("colo_replica_reachable", "1 if the operator reaches the agent of the replica", "node", "pool", "role");
         wantedCopies = metrics.Gauge("colo_volume_spec_replicas", "number of copies that the volume should have");
+        copiesInSync = metrics.Gauge("colo_volume_copies_in_sync", "number of copies that have every write, including the primary");
         unreadable = metrics.Gauge("colo_volume_unreadable", "1 if damaged blocks have no good copy, so reads fail");
         failovers = metrics.Counter("colo_failover_total", "failovers that were completed");
         switchovers = metrics.Counter("colo_switchover_total", "planned changes of primary that were completed");
@@ -77,7 +79,11 @@ internal sealed class VolumeMetrics
         }
     }
 
-    public void ShowDamage(ObjectKey key, ReplicatedVolumeStatus status) => unreadable.Set(key, DataDamage.FailsReads(status) ? 1 : 0);
+    public void Show(ObjectKey key, ReplicatedVolumeStatus status)
+    {
+        unreadable.Set(key, DataDamage.FailsReads(status) ? 1 : 0);
+        copiesInSync.Set(key, status.CopiesInSync);
+    }
 
     public void SwitchedOver(ObjectKey key) => switchovers.WithLabels(key.Namespace, key.Name).Inc();
 
@@ -87,7 +93,8 @@ internal sealed class VolumeMetrics
     {
         string primary = seen.Record?.Primary ?? "", secondary = seen.Record?.Secondary ?? "";
         info.Show(volume.Key, ([volume.Metadata.Annotation(DriverMarks.ClaimAnnotation) ?? "", primary, secondary], 1));
-        replicas.Show(volume.Key, [.. Replica(primary, "primary"), .. Replica(secondary, "secondary")]);
+        IEnumerable<SecondaryCopy> secondaries = seen.Record?.Secondaries ?? [];
+        replicas.Show(volume.Key, [.. Replica(primary, "primary"), .. secondaries.SelectMany(copy => Replica(copy.Node, "secondary"))]);
 
         (string[] Labels, double Value)[] Replica(string node, string role) => node.Length == 0
             ? []

@@ -63,6 +63,30 @@ public sealed class DrainPlannerTests
         DrainPlanner.NodeHeldBy(new() { Record = runs }).ShouldBeNull();
     }
 
+    /// <summary>The nodes b and c are drained, and the copy on b is in sync.</summary>
+    [Theory]
+    [InlineData(SecondaryState.InSync, true, false)]
+    [InlineData(SecondaryState.InSync, false, true)]
+    [InlineData(SecondaryState.Syncing, true, true)]
+    [InlineData(SecondaryState.Stale, false, true)]
+    [InlineData(SecondaryState.None, false, false)]
+    public void The_last_secondary_in_sync_waits_for_a_third_copy_that_is_away(SecondaryState third, bool answers, bool waits)
+    {
+        ReplicatedVolume volume = new()
+        {
+            Metadata = new() { Name = "v" },
+            Spec = new() { Size = new(1 << 20), Replicas = 3 },
+            Status = Served with { OtherSecondaries = third == SecondaryState.None ? null : [new("c", third)] },
+        };
+        Dictionary<string, DrainNode> nodes = "abc"
+            .Select(n => new DrainNode($"{n}", [volume]) { AgentAnswers = n != 'c' || answers, IsDraining = n != 'a', IsGuarded = true })
+            .ToDictionary(node => node.Name);
+
+        (DrainPlanner.Plan(nodes["b"], nodes).WaitReason?.Contains("until that on c is in sync") == true).ShouldBe(waits);
+        DrainPlanner.Plan(nodes["c"], nodes).NeedsGuard.ShouldBeFalse();
+        DrainPlanner.Plan(nodes["b"] with { IsDrainAllowed = true }, nodes).NeedsGuard.ShouldBeFalse();
+    }
+
     private static DrainPlan Drain(string name, ReplicatedVolumeStatus status, bool isExcluded)
     {
         ReplicatedVolume volume = new() { Metadata = new() { Name = "v" }, Spec = new() { Size = new(1 << 20) }, Status = status };

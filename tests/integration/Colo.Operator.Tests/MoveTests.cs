@@ -31,7 +31,7 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         await HostNodesAsync("a", "b");
         await Cluster.AddNodeAsync("c");
-        await using GuestWriter guest = await MoveUntilAsync("Copy");
+        await using GuestWriter guest = await MoveUntilAsync("AttachSecondary");
 
         await Cluster["c"].KillAsync();
         await guest.WaitForWritesAsync(50);
@@ -43,8 +43,8 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Theory, Trait("Run", "rare")]
-    [InlineData("Copy")]
-    [InlineData("Bind")]
+    [InlineData("AttachSecondary")]
+    [InlineData("InSync")]
     public async Task A_cancelled_move_keeps_the_secondary_and_deletes_the_new_copy(string step)
     {
         await HostNodesAsync("a", "b", "c");
@@ -58,10 +58,10 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     }
 
     [Theory, Trait("Run", "rare")]
-    [InlineData("Copy", "b")]
-    [InlineData("Bind", "b")]
+    [InlineData("Prepare", "b")]
+    [InlineData("InSync", "bc")]
     [InlineData("Swap", "c")]
-    public async Task A_failover_in_a_move_loses_no_write(string step, string successor)
+    public async Task A_failover_in_a_move_loses_no_write(string step, string successors)
     {
         await Cluster.AddNodeAsync("a");
         await HostNodesAsync("b", "c");
@@ -70,7 +70,8 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
         await Cluster["a"].KillAsync();
         await HostOperatorAsync();
 
-        await Cluster.StatusIsAsync("v", "currentPrimary", Cluster.Node(successor));
+        await Cluster.StatusIsAsync("v", "term", "2");
+        (await Cluster.StatusAsync("v", "currentPrimary")).ShouldBeOneOf([.. successors.Select(letter => Cluster.Node($"{letter}"))]);
         await guest.WaitForWritesAsync(20);
         await guest.VerifyAsync();
     }
@@ -94,7 +95,7 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     public async Task The_present_secondary_keeps_its_checkpoint_until_the_swap()
     {
         await HostNodesAsync("a", "b", "c");
-        await using GuestWriter guest = await MoveUntilAsync("Bind", ", checkpoint: {interval: 0s}");
+        await using GuestWriter guest = await MoveUntilAsync("InSync", ", checkpoint: {interval: 0s}");
 
         await guest.PauseAsync();
         string view = (await Cluster.StatusAsync("v", "endpoint.secondaryUri"))!;
@@ -120,20 +121,38 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     {
         await using MortalOperator first = await MortalOperator.StartAsync(Cluster, int.MaxValue);
         GuestWriter guest = await StartVolumeAsync(spec);
-        int binds = 0;
         first.Mortality.AfterStep = name =>
         {
-            // The second Bind comes just before the change of the record.
-            if (name == step || binds == 2)
+            if (name == (step is "InSync" or "Swap" ? "AttachSecondary" : step))
             {
                 first.Mortality.Kill();
             }
-
-            binds += name == nameof(MoveStep.Bind) ? 1 : 0;
         };
         await ExcludeAsync("b");
         await first.Mortality.Died;
-        (await Cluster.StatusAsync("v", step == "Swap" ? "currentSecondary" : "nextSecondary")).ShouldBe(Cluster.Node("c"));
+        (await Cluster.StatusAsync("v", "nextSecondary")).ShouldBe(Cluster.Node("c"));
+        if (step is "InSync" or "Swap")
+        {
+            // The primary records that without an operator.
+            await Eventually.TrueAsync(
+                async () => (await Cluster.VolumeAsync("v"))["status"]!["otherSecondaries"]?[0]!["state"]!.ToString() == "InSync",
+                "the new copy is in sync");
+        }
+
+        if (step == "Swap")
+        {
+            // No call follows this change of the record, so the primary is still attached to b.
+            await using MortalOperator second = await MortalOperator.StartAsync(Cluster, int.MaxValue);
+            second.Mortality.AfterStep = _ =>
+            {
+                if (Cluster.StatusAsync("v", "nextSecondary").GetAwaiter().GetResult() is null)
+                {
+                    second.Mortality.Kill();
+                }
+            };
+            await Eventually.TrueAsync(async () => await Cluster.StatusAsync("v", "nextSecondary") is null, "b has left the record");
+        }
+
         await guest.WaitForWritesAsync(50);
         return guest;
     }

@@ -39,6 +39,14 @@ spec:
       type: string
       jsonPath: .status.secondaryState
       description: State of the secondary.
+    - name: Copies
+      type: integer
+      jsonPath: .status.copiesInSync
+      description: Number of copies in sync, including the primary.
+    - name: Wanted
+      type: integer
+      jsonPath: .spec.replicas
+      description: Number of copies that the volume should have.
     - name: Checkpoint
       type: date
       jsonPath: .status.checkpoint.lastTime
@@ -102,11 +110,11 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               replicas:
-                description: Number of copies. You can change it while the disk is in use. With 1, the volume cannot fail over, and is lost with its node's disk. This field must be from 1 to 2. It must be 2 with checkpoints or a mode other than HighAvailability, because the secondary holds the checkpoint.
+                description: Number of copies. You can change it while the disk is in use. With 1, the volume cannot fail over, and is lost with its node's disk. With 3, it still has two copies after the loss of a node. This field must be from 1 to 3. It must be 2 with checkpoints or a mode other than HighAvailability, because exactly one secondary holds the checkpoint.
                 type: integer
                 format: int32
                 minimum: 1
-                maximum: 2
+                maximum: 3
                 default: 2
               mode:
                 description: "How your own VM management uses the disk. A ProtectedVirtualMachine needs HighAvailability. HighAvailability: You restart the VM after a failover. MicroCheckpoint: You save VM state at each checkpoint. A failover discards later writes. Colo: Like MicroCheckpoint, with a writable disk for your secondary VM. This field cannot be changed back from Colo."
@@ -367,8 +375,8 @@ spec:
             - rule: "self.mode == 'HighAvailability' || !has(self.checkpoint.interval) || !self.checkpoint.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.checkpoint.interval) > duration('0s')"
               message: must not be 0 unless the mode is HighAvailability, because a failover returns to the last checkpoint
               fieldPath: .checkpoint.interval
-            - rule: "self.replicas != 1 || (self.mode == 'HighAvailability' && !has(self.checkpoint.interval) && (!has(self.failover.recoveryPoint) || self.failover.recoveryPoint == 'LatestWrite'))"
-              message: must be 2 with checkpoints or a mode other than HighAvailability, because the secondary holds the checkpoint
+            - rule: "!(self.replicas in [1, 3]) || (self.mode == 'HighAvailability' && !has(self.checkpoint.interval) && (!has(self.failover.recoveryPoint) || self.failover.recoveryPoint == 'LatestWrite'))"
+              message: must be 2 with checkpoints or a mode other than HighAvailability, because exactly one secondary holds the checkpoint
               fieldPath: .replicas
             - rule: "[has(self.source.url), has(self.source.nbd), has(self.source.volume), has(self.source.pvc)].filter(isSet, isSet).size() <= 1"
               message: must have at most one of url, nbd, volume and pvc
@@ -393,7 +401,7 @@ spec:
             type: object
             properties:
               phase:
-                description: "Summary of the volume's state. It is not updated while no operator runs. Check lastUpdateTime. Pending: The volume has no nodes yet. Provisioning: Its copies are being created. Syncing: The secondary is catching up. Protected: Both copies are in sync. Degraded: A copy is unavailable or behind. FailingOver: The primary is changing. Faulted: No copy can be served. Deleting: Its copies are being deleted. SingleCopy: The volume is served, and spec.replicas is 1."
+                description: "Summary of the volume's state. It is not updated while no operator runs. Check lastUpdateTime. Pending: The volume has no nodes yet. Provisioning: Its copies are being created. Syncing: The secondary is catching up. Protected: A secondary is in sync, so the volume can fail over. Degraded: The volume cannot fail over, because a copy is unavailable or behind. FailingOver: The primary is changing. Faulted: No copy can be served. Deleting: Its copies are being deleted. SingleCopy: The volume is served, and spec.replicas is 1."
                 type: string
                 enum:
                 - Pending
@@ -429,10 +437,29 @@ spec:
                 type: integer
                 format: int64
               currentSecondary:
-                description: The node of the secondary.
+                description: The node of the secondary. With several, it is one that is in sync, if any is.
                 type: string
+              otherSecondaries:
+                description: The further secondaries of a volume with three copies, or of one whose secondary is moving.
+                type: array
+                items:
+                  type: object
+                  properties:
+                    node:
+                      description: Name of the node.
+                      type: string
+                    state:
+                      description: "State of the copy. None: The volume has no secondary. Syncing: A resync is running. InSync: It has every acknowledged write, so it may take over. Stale: It lacks acknowledged writes."
+                      type: string
+                      enum:
+                      - None
+                      - Syncing
+                      - InSync
+                      - Stale
+                x-kubernetes-list-type: atomic
+                maxItems: 2
               nextSecondary:
-                description: The node to which the secondary is moving. The field resync shows the progress.
+                description: The node to which a secondary is moving. The field resync shows the progress.
                 type: string
               secondaryState:
                 description: "State of the secondary. None: The volume has no secondary. Syncing: A resync is running. InSync: It has every acknowledged write, so it may take over. Stale: It lacks acknowledged writes."
@@ -442,8 +469,12 @@ spec:
                 - Syncing
                 - InSync
                 - Stale
+              copiesInSync:
+                description: Number of copies that hold every acknowledged write, including the primary.
+                type: integer
+                format: int32
               recordRevision:
-                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, nextSecondary, secondaryState, initialized, consumers, minSizeBytes and the fields whose names start with \"record\". It increases with each change of the record."
+                description: "Revision of the volume's record, which consists of term, currentPrimary, currentSecondary, otherSecondaries, nextSecondary, secondaryState, initialized, consumers, minSizeBytes and the fields whose names start with \"record\". It increases with each change of the record."
                 type: integer
                 format: int64
               recordRollbackTerm:
@@ -823,7 +854,7 @@ spec:
                       type: string
                 x-kubernetes-list-type: atomic
               conditions:
-                description: The conditions Ready, Protected, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged, MountDead, SnapshotsProtected and ControlPlaneSurvives.
+                description: The conditions Ready, Protected, FullyReplicated, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged, MountDead, SnapshotsProtected and ControlPlaneSurvives.
                 type: array
                 items:
                   type: object

@@ -344,7 +344,7 @@ internal sealed class Provisioner(
     /// <summary>A node that may hold a used copy, or null. If the record has no such copy yet, that may be any node.</summary>
     private string? UnreportedCopyOf(Resource<ReplicatedVolume> volume)
     {
-        string[] recorded = volume.Value.Status is { Initialized: true } status ? [status.CurrentPrimary, status.CurrentSecondary] : [];
+        string[] recorded = volume.Value.Status is { Initialized: true } status ? [.. status.Nodes()] : [];
         return recorded.Where(node => cluster.Agents.LastReport(node, volume.Value.DataUid) is null).Concat(cluster.UnheardNodesFor(volume))
             .FirstOrDefault(node => cluster.Node(node) is not null);
     }

@@ -90,7 +90,7 @@ internal static class AdoptionPlanner
                 "the nodes hold copies of a former volume with this name. To use them, an administrator runs "
                 + $"`{CommandFor(input)}`. To start with an empty disk, add --empty"),
             _ when hadCopies => Missing(input),
-            _ when input.UnreadNodes.Count >= input.Volume.Spec.Replicas => new AdoptionPlan.Wait(
+            _ when input.UnreadNodes.Count >= FewestCopiesOf(input.Volume.Spec) => new AdoptionPlan.Wait(
                 $"the pools of {string.Join(" and ", input.UnreadNodes.Take(2))} cannot be read yet, "
                 + "and may hold a former volume with this name. "
                 + $"If this volume is new, `{CommandFor(input)} --empty` starts it now"),
@@ -107,6 +107,9 @@ internal static class AdoptionPlanner
 
     private static string WayOut(AdoptionInput input) =>
         input.Volume.Status?.AdoptedUid is null ? $"`{CommandFor(input)} --empty` starts with an empty disk" : "delete the volume";
+
+    /// <summary>A volume that wants three copies starts with two, so its predecessor may have had no more.</summary>
+    public static int FewestCopiesOf(ReplicatedVolumeSpec spec) => Math.Min(spec.Replicas, 2);
 
     private static string CommandFor(AdoptionInput input) =>
         $"kubectl colo adopt -n {input.Volume.Metadata.Namespace} {input.Volume.Metadata.Name}";

@@ -39,7 +39,7 @@ internal sealed class FormerCopies(IKubernetes api, ClusterWatch cluster, Unread
                 && cluster.Volumes.Any(v => v.Value.DataUid == requested && v.Key.Name != volume.Key.Name),
             UnreadNodes = isOfDriver || requested is not null
                 ? []
-                : await unread.NodesAsync(volume.Value.Spec.StoragePool, volume.Value.Spec.Replicas, token),
+                : await unread.NodesAsync(volume.Value.Spec.StoragePool, AdoptionPlanner.FewestCopiesOf(volume.Value.Spec), token),
         };
     }
 

@@ -22,7 +22,7 @@ internal sealed class UnreadPools(IKubernetes api, ClusterWatch cluster, Operato
 
         // A node that a record names has served this cluster, so its outage is an ordinary one and must not delay new volumes.
         // A single copy waits all the same, because one such outage hides all its data.
-        IEnumerable<string> known = copies == 1 ? [] : cluster.Volumes.SelectMany(v => RecordedNodesOf(v.Value));
+        IEnumerable<string> known = copies == 1 ? [] : cluster.Volumes.SelectMany(v => v.Value.Status?.Nodes() ?? []);
         string[] unread = [.. byHealth[false].Except(known, StringComparer.Ordinal)];
         if (unread.Length < copies || byHealth[true].Count() < copies)
         {
@@ -33,9 +33,6 @@ internal sealed class UnreadPools(IKubernetes api, ClusterWatch cluster, Operato
         unread = [.. unread.Intersect([.. cluster.Agents.Nodes, .. await NodesWithPodAsync(token)], StringComparer.Ordinal)];
         return unread.Length < copies ? [] : [.. unread.Order(StringComparer.Ordinal)];
     }
-
-    private static string[] RecordedNodesOf(ReplicatedVolume volume) =>
-        volume.Status is { } status ? [status.CurrentPrimary, status.CurrentSecondary] : [];
 
     private async Task<string[]> NodesWithPodAsync(CancellationToken token)
     {

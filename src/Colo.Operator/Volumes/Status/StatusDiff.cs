@@ -36,6 +36,7 @@ public static class StatusDiff
         Term = 0,
         CurrentPrimary = "",
         CurrentSecondary = "",
+        OtherSecondaries = null,
         NextSecondary = null,
         SecondaryState = default,
     });

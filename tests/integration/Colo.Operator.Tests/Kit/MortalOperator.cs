@@ -199,9 +199,6 @@ internal sealed class MortalClient(Colo.Contracts.Agent.AgentClient inner, Morta
     public override AsyncUnaryCall<VolumeStatus> DetachSecondaryAsync(DetachSecondaryRequest request, CallOptions options) =>
         Step("DetachSecondary", () => inner.DetachSecondaryAsync(request, options), options);
 
-    public override AsyncUnaryCall<VolumeStatus> MoveSecondaryAsync(MoveSecondaryRequest request, CallOptions options) =>
-        Step($"{request.Step}", () => inner.MoveSecondaryAsync(request, options), options);
-
     public override AsyncUnaryCall<ReleaseReply> ReleaseAsync(ReleaseRequest request, CallOptions options) =>
         Step("Release", () => inner.ReleaseAsync(request, options), options);
 
