@@ -94,7 +94,7 @@ agent:
   guestSocket:
     group: null                   # a group ID, whose members on a node can open the disks there. null: only root
     mode: "0660"                  # permission bits, in octal
-    # false: a guest can open a disk on the nodes of its two replicas.
+    # false: a guest can open a disk on the nodes of its replicas.
     # true: on any node. Every agent, and the sockets' group on every node, can then read and write each volume that no pod uses.
     anyNode: false
   # The servers from which an agent may fill a volume (docs/filling.md). Tenants choose the address, and the agent is in the host network.
@@ -121,7 +121,7 @@ agent:
   affinity: {}                    # affinity of the pods
   updateStrategy:
     type: RollingUpdate           # with OnDelete, an agent is upgraded when you delete its pod
-    maxUnavailable: 1             # a higher number could stop both replicas of a volume
+    maxUnavailable: 1             # a higher number could stop all replicas of a volume
   minReadySeconds: 5              # how long a new agent must be ready before an upgrade continues
   terminationGracePeriodSeconds: 40  # time for an agent to flush and close its replicas
   podLabels: {}                   # more labels for the pods

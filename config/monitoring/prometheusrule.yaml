@@ -46,7 +46,8 @@ spec:
             severity: critical
         - alert: ColoAgentDown
           annotations:
-            description: If the agent is down, no volume with a replica on its node is protected.
+            description: If the agent is down, each volume with a replica on its node lacks
+              a copy.
             runbook: Start the node or its agent, and look for Faulted volumes with `kubectl
               colo status -A`.
             runbook_url: http://localhost:4173/runbooks/ColoAgentDown.html
@@ -300,6 +301,22 @@ spec:
             * on (namespace, volume) group_left (claim) colo:volume:claim
             unless on (namespace, volume) max_over_time(colo:volume:repair_reported[2m])
           for: 6m
+          labels:
+            severity: warning
+        - alert: ColoVolumeLacksCopy
+          annotations:
+            description: The volume can still fail over, but would not survive the loss of
+              two nodes.
+            runbook: Run `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume
+              }}`, which names the node and the cause.
+            runbook_url: http://localhost:4173/runbooks/ColoVolumeLacksCopy.html
+            summary: '{{ with $labels.claim }}Claim {{ . }}{{ else }}Volume {{ $labels.namespace
+              }}/{{ $labels.volume }}{{ end }} has only {{ $value }} of its 3 copies in sync'
+          expr: |-
+            (max by (namespace, volume) (colo_volume_copies_in_sync) >= 2 < max by (namespace, volume) (colo_volume_spec_replicas))
+            * on (namespace, volume) group_left (claim) colo:volume:claim
+            unless on (namespace, volume) max_over_time(colo:volume:repair_reported[2m])
+          for: 30m
           labels:
             severity: warning
         - alert: ColoBufferNearlyFull

@@ -55,7 +55,7 @@ groups:
             The agent on {{ $labels.node }} is unreachable
             {{- with printf "count(colo:replica:placed{role='primary', node=%q} and on (namespace, volume) colo:volume:unserved)"
             $labels.node | query }}. Volumes that no node serves: {{ . | first | value }}{{ end }}
-          description: If the agent is down, no volume with a replica on its node is protected.
+          description: If the agent is down, each volume with a replica on its node lacks a copy.
           runbook: Start the node or its agent, and look for Faulted volumes with `kubectl colo status -A`.
           runbook_url: http://localhost:4173/runbooks/ColoAgentDown.html
       - alert: ColoVolumeSuspended
@@ -292,6 +292,21 @@ groups:
           runbook: >-
             Run `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume }}`, and keep the primary's node running.
           runbook_url: http://localhost:4173/runbooks/ColoVolumeNotProtected.html
+      # The wait outlasts the reboot of a node, and the resync that follows it.
+      - alert: ColoVolumeLacksCopy
+        expr: |-
+          (max by (namespace, volume) (colo_volume_copies_in_sync) >= 2 < max by (namespace, volume) (colo_volume_spec_replicas))
+          * on (namespace, volume) group_left (claim) colo:volume:claim
+          unless on (namespace, volume) max_over_time(colo:volume:repair_reported[2m])
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ with $labels.claim }}Claim {{ . }}{{ else }}Volume {{ $labels.namespace }}/{{ $labels.volume }}{{ end }}
+            has only {{ $value }} of its 3 copies in sync
+          description: The volume can still fail over, but would not survive the loss of two nodes.
+          runbook: Run `kubectl colo status -n {{ $labels.namespace }} {{ $labels.volume }}`, which names the node and the cause.
+          runbook_url: http://localhost:4173/runbooks/ColoVolumeLacksCopy.html
       - alert: ColoBufferNearlyFull
         expr: |-
           (max by (namespace, volume, node) (colo_buffer_bytes / (colo_buffer_limit_bytes > 0)) > 0.85)

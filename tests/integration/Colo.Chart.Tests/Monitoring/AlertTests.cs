@@ -22,7 +22,7 @@ public sealed partial class AlertTests
         "ColoVmDown", "ColoVmNotProtected", "ColoCertificateExpiresSoon", "ColoMountDead", "ColoPoolNearlyFull",
         "ColoBackupFailing", "ColoBackupLate", "ColoReconcileFailing", "ColoVmSharesNode", "ColoSiteShutDown",
         "ColoBackupPruneFailing", "ColoBackupDamaged", "ColoBackupCheckFailing", "ColoReplicationNetworkDown",
-        "ColoVolumeDamaged", "ColoDiskFailing",
+        "ColoVolumeDamaged", "ColoDiskFailing", "ColoVolumeLacksCopy",
         "ColoSiteSuperseded", "ColoStandbyBehind", "ColoStandbyNotReady", "ColoStandbyDrillFailed", "ColoStandbyUnproven",
     ];
 

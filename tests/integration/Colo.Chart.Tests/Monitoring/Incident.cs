@@ -26,6 +26,8 @@ internal sealed class Incident
         Add($$"""colo_volume_info{job="colo-operator",claim="shop/c#",{{Volume}}}""", 1);
         Add($$"""colo_volume_phase{job="colo-operator",phase="Faulted",{{Volume}}}""", null);
         Add($$"""colo_volume_phase{job="colo-operator",phase="Protected",{{Volume}}}""", 1);
+        Add($$"""colo_volume_spec_replicas{job="colo-operator",{{Volume}}}""", 2);
+        Add($$"""colo_volume_copies_in_sync{job="colo-operator",{{Volume}}}""", 2);
         Add($$"""colo_vm_volume{job="colo-operator",vm="m#",{{Volume}}}""", 1);
         Add("""colo_vm_ready{job="colo-operator",vm="m#",namespace="n"}""", 1);
         Add("""colo_vm_protected{job="colo-operator",vm="m#",namespace="n"}""", 1);

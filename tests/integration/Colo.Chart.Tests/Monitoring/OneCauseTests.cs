@@ -55,6 +55,15 @@ public sealed class OneCauseTests
         new Incident().Unprotected(2..).Resync(2..).GivesAsync(("ColoVolumeNotProtected", 2));
 
     [Fact]
+    public Task A_missing_third_copy_gives_its_own_alert() =>
+        new Incident().Set("colo_volume_spec_replicas", .., 3).GivesAsync(("ColoVolumeLacksCopy", 2));
+
+    [Fact, Trait("Run", "rare")]
+    public Task One_of_three_copies_gives_only_the_alert_that_it_cannot_fail_over() => new Incident()
+        .Set("colo_volume_spec_replicas", .., 3).Set("colo_volume_copies_in_sync", 2.., 1).Unprotected(2..).Resync(2..)
+        .GivesAsync(("ColoVolumeNotProtected", 2));
+
+    [Fact]
     public Task A_disabled_node_alert_hides_nothing() =>
         new Incident { Disabled = "ColoAgentDown" }.Unserved(2..).NodeGone("a", 2..).GivesAsync(("ColoFailoverFailed", 2));
 
