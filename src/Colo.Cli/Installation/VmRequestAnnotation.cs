@@ -13,12 +13,16 @@ public static class VmRequestAnnotation
     public static JsonObject PatchOf(VmRequest request)
     {
         string time = request.Time.UtcDateTime.ToString("yyyy-MM-dd'T'HH:mm:ss.FFFFFFF'Z'", CultureInfo.InvariantCulture);
-        return new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Key] = $"{request.Verb} {time}" } } };
+        string verb = request.Node is null ? request.Verb : $"{request.Verb}={request.Node}";
+        return new() { ["metadata"] = new JsonObject { ["annotations"] = new JsonObject { [Key] = $"{verb} {time}" } } };
     }
 
     /// <summary>Removes the request from the patch.</summary>
     public static VmRequest? TakeFrom(JsonObject patch) =>
         patch["metadata"]?["annotations"] is JsonObject all && all[Key]?.ToString().Split(' ') is [var verb, var time] && all.Remove(Key)
-            ? new(verb, DateTimeOffset.Parse(time, CultureInfo.InvariantCulture))
+            ? new(verb.Split('=')[0], DateTimeOffset.Parse(time, CultureInfo.InvariantCulture))
+            {
+                Node = verb.Split('=', 2).ElementAtOrDefault(1),
+            }
             : null;
 }

@@ -50,9 +50,9 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
         Request(VmRequest.Restart, vm, now) with { Timeout = vm.Spec.ShutdownTimeout.Value + BootTimeout };
 
     /// <summary>A later request, such as a cancellation, replaces the answer to this one. The migration's own result stays.</summary>
-    public static VmChange Migrate(string verb, ProtectedVirtualMachine vm, DateTimeOffset now)
+    public static VmChange Migrate(string verb, ProtectedVirtualMachine vm, DateTimeOffset now, string? node = null)
     {
-        (VmChange request, VmRecord before) = (Request(verb, vm, now), vm.Status?.Record ?? new());
+        (VmChange request, VmRecord before) = (Request(verb, vm, now, node: node), vm.Status?.Record ?? new());
         return verb == VmRequest.CancelMigration ? request : request with
         {
             Timeout = BootTimeout + vm.Spec.CopyTimeout,
@@ -79,13 +79,14 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
         status => status.Record.Secondary is null ? new(IsSuccess: true, $"is done. {status.Message}") : null);
 
     /// <summary>The time identifies the request, so it must differ from that of the last one.</summary>
-    public static VmChange Request(string verb, ProtectedVirtualMachine vm, DateTimeOffset now, bool acceptsReboot = false)
+    public static VmChange Request(
+        string verb, ProtectedVirtualMachine vm, DateTimeOffset now, bool acceptsReboot = false, string? node = null)
     {
         VmRecord before = vm.Status?.Record ?? new();
         DateTimeOffset time = DateTimeOffset.FromUnixTimeSeconds(now.ToUnixTimeSeconds());
         time = time == before.LastRequest?.Time ? time.AddSeconds(1) : time;
         return new(
-            VmRequestAnnotation.PatchOf(new(verb, time)),
+            VmRequestAnnotation.PatchOf(new(verb, time) { Node = node }),
             status => status.Record.LastRequest switch
             {
                 var answer when answer?.Verb != verb || answer.Time != time => null,

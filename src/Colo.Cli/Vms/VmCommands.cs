@@ -23,7 +23,7 @@ internal static class VmCommands
         Insert(mode),
         Eject(mode),
         Migrate(mode),
-        FailOver(mode, VmRequest.Failover, "Move the VM to its other node. In mode Restart, the guest shuts down and boots there"),
+        FailOver(mode, VmRequest.Failover, "Move the VM to another node. In mode Restart, the guest shuts down and boots there"),
         FailOver(mode, VmRequest.TestFailover, "Kill the primary VM, as the loss of its node would. In mode Restart, the guest crashes"),
     ];
 
@@ -82,11 +82,17 @@ internal static class VmCommands
     {
         Option<bool> cancel = new("--cancel") { Description = "End the migration that is in progress" };
         Option<bool> upgrade = new("--upgrade") { Description = "Continue in a QEMU of the current image" };
-        Command command = new(VmRequest.Migrate, "Move the running guest to its other node, without a reboot") { cancel, upgrade };
+        Option<string?> to = new("--to") { Description = "A node with a copy of each disk (default: the best one)", HelpName = "NODE" };
+        Command command =
+            new(VmRequest.Migrate, "Move the running guest to another node of its disks, without a reboot") { to, cancel, upgrade };
+        command.Refuse(result => result.IsOn(cancel) && result.GetResult(to) is not null, "--cancel and --to exclude each other");
+        command.Refuse(
+            result => result.GetResult(to)?.Tokens is [{ Value: var node }] && (node.Length == 0 || node.Any(char.IsWhiteSpace)),
+            "--to needs the name of a node");
         command.Refuse(result => result.IsOn(cancel) && result.IsOn(upgrade), "--cancel and --upgrade exclude each other");
         return Change(mode, command, (vm, parsed) => VmChange.Migrate(
             parsed.GetValue(cancel) ? VmRequest.CancelMigration : parsed.GetValue(upgrade) ? VmRequest.Upgrade : VmRequest.Migrate,
-            vm, Now));
+            vm, Now, parsed.GetValue(to)));
     }
 
     private static Command Insert(Mode mode)

@@ -111,5 +111,8 @@ public sealed record VmRequest(string Verb, DateTimeOffset Time)
 
     public const string CancelMigration = "cancel-migration";
 
+    /// <summary>The target of a migration, or null if the planner chooses it.</summary>
+    public string? Node { get; init; }
+
     internal bool ConcernsMigration => Verb is Migrate or Upgrade or CancelMigration;
 }

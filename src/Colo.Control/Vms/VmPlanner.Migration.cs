@@ -59,9 +59,15 @@ public static partial class VmPlanner
     {
         string[] nodes =
             [.. input.Disks[0].Nodes.Where(node => node != input.Record.Primary?.Node && DiskWithoutCopyOn(input, node) is null)];
-        return Ranked(input, nodes).FirstOrDefault(input.AcceptsVms)
+        return RequestedNode(input) ?? Ranked(input, nodes).FirstOrDefault(input.AcceptsVms)
             ?? nodes.FirstOrDefault(node => ReasonToLeave(input) is not null && input.Disks.All(disk => disk.Primary == node));
     }
+
+    /// <summary>A request stays on the VM after its answer, and must not steer later migrations.</summary>
+    private static string? RequestedNode(VmInput input) =>
+        input.Request is { Verb: VmRequest.Migrate or VmRequest.Upgrade } request && request.Time != input.Record.LastRequest?.Time
+            ? request.Node
+            : null;
 
     /// <summary>The endpoint of the target, as soon as the source may use it.</summary>
     internal static VmEndpoint EndpointOfTarget(VmInput input) =>
@@ -228,11 +234,18 @@ public static partial class VmPlanner
         (VmRequest.CancelMigration, { Target: null }) => "the target has taken over already",
         (VmRequest.CancelMigration, _) => ReasonToLeave(input) is { } reason ? $"the migration would begin again, because {reason}" : null,
         (_, { } running) => $"the VM is migrating to {running.Node} already",
+        _ when RequestedNode(input) is { } node && RefusalOfNode(input, node) is { } refusal => refusal,
         _ when ObstacleToMigration(input) is { } obstacle => obstacle.Message,
         _ when AwaitsFreeNode(input) && input.Disks.Any(disk => disk.IsBeingCopied) =>
             "its disks are moving to a node without a VM of its group. Try again when they have",
         _ => input.TryReserveMigration() ? null : "other VMs of this namespace are leaving the node. Try again when they have",
     };
+
+    private static string? RefusalOfNode(VmInput input, string node) =>
+        node == input.Record.Primary?.Node ? $"the VM runs on {node} already"
+        : DiskWithoutCopyOn(input, node) is { } disk ? $"the volume {disk.Volume} has no copy on {node}"
+        : input.AcceptsVms(node) ? null
+        : $"{node} is cordoned or excluded";
 
     private static VmPlan AcceptMigrationRequest(VmInput input, RequestStatus answer)
     {

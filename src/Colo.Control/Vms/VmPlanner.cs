@@ -302,6 +302,7 @@ public static partial class VmPlanner
             !request.ConcernsMigration && request.Verb is not (VmRequest.Failover or VmRequest.TestFailover or VmRequest.Restart)
                 ? $"the verb must be {VmRequest.Failover}, {VmRequest.TestFailover}, {VmRequest.Restart}, {VmRequest.Migrate}, "
                     + $"{VmRequest.Start}, {VmRequest.Upgrade} or {VmRequest.CancelMigration}"
+            : request.Node is not null && RequestedNode(input) is null ? "only a migration can name a node"
             : input.Now - request.Time > VolumeIntent.RequestLifetime ? "the request has expired"
             : request.ConcernsMigration ? RefusalOfMigrationRequest(input, request.Verb)
             : request.Verb == VmRequest.Restart && ObstacleToRestart(input) is { } cause ? $"it could not boot again: {cause.Message}"

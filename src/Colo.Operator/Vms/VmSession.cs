@@ -16,6 +16,7 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
     /// <summary>
     /// Request on a VM. The value is <c>failover</c>, <c>test-failover</c>, <c>start</c>, <c>restart</c>, <c>migrate</c>, <c>upgrade</c> or
     /// <c>cancel-migration</c>, a space, and the time (RFC 3339). The answer is in <c>status.record.lastRequest</c>, with the same time.
+    /// <c>migrate=NODE</c> and <c>upgrade=NODE</c> name the target.
     /// </summary>
     public const string RequestAnnotation = "colo.dev/vm-request";
 
@@ -24,6 +25,9 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
 
     /// <summary>Longer than any known verb.</summary>
     private const int MaxVerbLength = 32;
+
+    /// <summary>The limit of a Node's name.</summary>
+    private const int MaxNodeLength = 253;
 
     /// <summary>
     /// Limits the writes of the status that leave the record as it is. Otherwise each report of a node could cause one. This many are
@@ -254,7 +258,9 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         if (text?.Split(' ', 2) is [var verb, var made]
             && DateTimeOffset.TryParse(made, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out DateTimeOffset at))
         {
-            return new(Printable.Of(verb, MaxVerbLength), at);
+            string[] words = verb.Split('=', 2);
+            string? node = words is [_, var named] ? Printable.Of(named, MaxNodeLength) : null;
+            return new(Printable.Of(words[0], MaxVerbLength), at) { Node = node };
         }
 
         if (text is not null && text != refusedRequest)

@@ -31,6 +31,7 @@ internal static class LocalVmDisks
                     Size = wanted.Spec.Size,
                     Source = disk.Source ?? existing.Spec.Source,
                     StoragePool = disk.StoragePool ?? existing.Spec.StoragePool,
+                    Replicas = vm.Spec.IsFirmwareDisk(disk) ? wanted.Spec.Replicas : disk.Replicas ?? existing.Spec.Replicas,
                 },
             });
         }

@@ -34,6 +34,15 @@ public sealed class VmChangeTests
     }
 
     [Fact]
+    public void The_target_of_a_migration_travels_in_the_annotation()
+    {
+        VmChange change = VmChange.Migrate("migrate", Vm(Pair), Now, node: "c");
+
+        change.MergePatch.ToString().ShouldContain("migrate=c 2026-01-02T03:04:05Z");
+        Installation.VmRequestAnnotation.TakeFrom(change.MergePatch).ShouldBe(new("migrate", Now) { Node = "c" });
+    }
+
+    [Fact]
     public void A_local_failover_that_reboots_the_VM_succeeds() =>
         VmChange.FailOver("failover", Vm(Pair), Now, acceptsReboot: true)
             .ResultIn(new() { Record = Pair with { LastRequest = Accepted, LastFailover = ToB with { Reboots = true } } })!

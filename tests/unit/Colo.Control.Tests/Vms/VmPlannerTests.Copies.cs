@@ -56,6 +56,22 @@ public sealed partial class VmPlannerTests
         (VmPlanner.Plan(drained).Next?.Migration?.Node).ShouldBe(target);
     }
 
+    [Theory]
+    [InlineData("b", "The VM migrates to b"), InlineData("c", "The VM migrates to c")]
+    [InlineData("a", "runs on a already"), InlineData("d", "root has no copy on d")]
+    public void A_requested_migration_goes_to_the_named_node_or_says_why_not(string node, string answer) =>
+        VmPlanner.Plan(OnThree() with { Request = new(VmRequest.Migrate, Alone.Now) { Node = node } })
+            .Next!.LastRequest!.Message.ShouldContain(answer);
+
+    [Fact]
+    public void An_answered_request_does_not_steer_a_later_drain()
+    {
+        VmInput drained = OnThree() with { AcceptsVms = node => node == "b", Request = new(VmRequest.Migrate, Alone.Now) { Node = "c" } };
+        VmRecord answered = drained.Record with { LastRequest = new() { Verb = VmRequest.Migrate, Time = Alone.Now } };
+
+        VmPlanner.Plan(drained with { Record = answered }).Next!.Migration!.Node.ShouldBe("b");
+    }
+
     [Fact]
     public void A_vm_prefers_the_copy_on_a_node_without_its_group() =>
         VmPlanner.MemberOf(OnThree() with { Group = new("g", "vm", [new("mate", "b")], ["a", "b", "c"]) }).Other.ShouldBe("c");
