@@ -17,8 +17,8 @@ public sealed class InvalidManifestTests(CrdFixture crd)
     [InlineData("{'size': 4096.5}", "spec.size: Invalid value")]
     [InlineData("{'size': true}", "spec.size: Invalid value")]
     [InlineData("{'size': '99999999999999999999'}", "spec.size: Invalid value")]
-    [InlineData("{'size': '1Gi', 'replicas': 3}",
-        "spec.replicas: Invalid value: 3: spec.replicas in body should be less than or equal to 2")]
+    [InlineData("{'size': '1Gi', 'replicas': 4}",
+        "spec.replicas: Invalid value: 4: spec.replicas in body should be less than or equal to 3")]
     [InlineData(
         "{'size': '1Gi', 'mode': 'Fast'}",
         "spec.mode: Unsupported value: \"Fast\": supported values: \"HighAvailability\", \"MicroCheckpoint\", \"Colo\"")]

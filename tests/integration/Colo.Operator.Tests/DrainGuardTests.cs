@@ -46,6 +46,29 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task A_drain_of_a_secondary_waits_only_while_the_third_copy_is_away()
+    {
+        await Cluster.InstallAsync(["drain-guard.yaml", "drain-policy.yaml"]);
+        await HostNodesAsync("a", "b");
+        await AddKillableNodeAsync("c");
+        await HostOperatorAsync($"--drain-guard={Cluster.Namespace}-colo-operator-drain-guard");
+        await ProtectedVolumeAsync($"replicas: 3, {WithPrimaryOn("a")}");
+        await Cluster.StatusIsAsync("v", "copiesInSync", "3");
+        await Task.WhenAll(StartGuardAsync("a"), StartGuardAsync("b"), StartGuardAsync("c"));
+
+        await PatchNodeAsync("c", """{"spec": {"unschedulable": true}}""");
+        await GuardIsGoneAsync("c");
+        await Cluster["c"].KillAsync();
+        await Cluster.StatusIsAsync("v", "copiesInSync", "2");
+        await PatchNodeAsync("b", """{"spec": {"unschedulable": true}}""");
+        await Cluster.EventAsync($"colo-drain-guard-{Cluster.Node("b")}", "DrainWaits");
+
+        await Cluster["c"].StartAsync();
+        await GuardIsGoneAsync("b");
+        await Cluster.StatusIsAsync("v", "copiesInSync", "3");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task The_last_pod_of_the_operator_leaves_a_drained_node_only_after_the_last_guard()
     {
         await Cluster.InstallAsync(["drain-guard.yaml"]);

@@ -30,7 +30,7 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     public async Task The_loss_of_the_new_node_leaves_the_secondary_in_sync()
     {
         await HostNodesAsync("a", "b");
-        await Cluster.AddNodeAsync("c");
+        await AddKillableNodeAsync("c");
         await using GuestWriter guest = await MoveUntilAsync("AttachSecondary");
 
         await Cluster["c"].KillAsync();
@@ -63,7 +63,7 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [InlineData("Swap", "c")]
     public async Task A_failover_in_a_move_loses_no_write(string step, string successors)
     {
-        await Cluster.AddNodeAsync("a");
+        await AddKillableNodeAsync("a");
         await HostNodesAsync("b", "c");
         await using GuestWriter guest = await MoveUntilAsync(step);
 
@@ -79,7 +79,7 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
     [Fact, Trait("Run", "rare")]
     public async Task A_primary_that_restarts_after_the_swap_does_not_copy_its_disk_again()
     {
-        await Cluster.AddNodeAsync("a");
+        await AddKillableNodeAsync("a");
         await HostNodesAsync("b", "c");
         await using GuestWriter guest = await MoveUntilAsync("Swap");
 

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Operator.Snapshots;
 using Colo.Operator.Tests.Kit;
 using Colo.Operator.Tests.Snapshots;
 using Colo.Testing;
@@ -34,7 +35,7 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
     [Fact, Trait("Run", "rare")]
     public async Task After_the_death_of_the_primary_the_volume_can_fail_over_again()
     {
-        await Cluster.AddNodeAsync("a");
+        await AddKillableNodeAsync("a");
         await HostNodesAsync("b", "c");
         await using GuestWriter guest = await StartVolumeAsync();
 
@@ -57,8 +58,8 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
     [InlineData("b", "c", "a")]
     public async Task The_last_node_serves_every_write_if_two_die_at_once(string first, string second, string last)
     {
-        await Cluster.AddNodeAsync(first);
-        await Cluster.AddNodeAsync(second);
+        await AddKillableNodeAsync(first);
+        await AddKillableNodeAsync(second);
         await HostNodesAsync(last);
         await using GuestWriter guest = await StartVolumeAsync();
 
@@ -78,7 +79,7 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
     public async Task A_snapshot_is_cut_on_each_copy_in_sync_and_the_absent_one_fetches_it()
     {
         await HostNodesAsync("a", "b");
-        await Cluster.AddNodeAsync("c");
+        await AddKillableNodeAsync("c");
         await HostOperatorAsync();
         await CreateAsync();
         await User.GuestAsync("v", "write -P 1 0 2M");
@@ -104,11 +105,11 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
     }
 
     [Fact, Trait("Run", "rare")]
-    public async Task Three_copies_stay_in_sync_while_one_of_them_moves()
+    public async Task A_volume_stays_protected_while_one_of_three_copies_moves()
     {
         await HostNodesAsync("a", "b", "c");
         await using GuestWriter guest = await StartVolumeAsync();
-        string? since = await Cluster.ConditionAsync("v", "FullyReplicated", "lastTransitionTime");
+        string? since = await Cluster.ConditionAsync("v", "Protected", "lastTransitionTime");
         await HostNodesAsync("d");
 
         await Cluster.Admin.OutputAsync("label", "node", Cluster.Node("c"), "colo.dev/excluded=true");
@@ -116,7 +117,7 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
         string uid = await UidAsync();
         await Eventually.TrueAsync(() => !File.Exists(Cluster["c"].DiskPath(uid)), "the copy has left c");
         await ExpectCopiesAsync(guest, 3);
-        (await Cluster.ConditionAsync("v", "FullyReplicated", "lastTransitionTime")).ShouldBe(since);
+        (await Cluster.ConditionAsync("v", "Protected", "lastTransitionTime")).ShouldBe(since);
     }
 
     [Fact, Trait("Run", "rare")]

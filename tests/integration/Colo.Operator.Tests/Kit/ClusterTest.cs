@@ -61,6 +61,10 @@ public abstract class ClusterTest(KubeApiServerFixture kube) : IAsyncLifetime
         }
     }
 
+    /// <summary>Adds a node whose agent is a process, and waits until an operator would find it.</summary>
+    protected async Task AddKillableNodeAsync(string letter) =>
+        await (await Cluster.AddNodeAsync(letter)).LoggedAsync("is held and renewed");
+
     /// <summary>Hosts an operator with CSI but without the provisioner, which would act on the claims of other tests.</summary>
     private protected Task<MortalOperator> HostCsiOperatorAsync(params IReadOnlyList<string> more) =>
         HostOperatorAsync(["--csi=true", $"--csi-socket={Cluster.File("csi.sock")}", .. more]);

@@ -67,6 +67,54 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : VmClusterTest(kube)
             $"[{{'name': 'root', 'size': '{size}', 'source': {{'url': '{url}'}}}}, {{'name': 'data', 'size': '5M'}}]";
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task A_VM_with_three_copies_boots_again_after_the_loss_of_two_nodes()
+    {
+        await Task.WhenAll(AddKillableNodeAsync("a"), AddKillableNodeAsync("b"), AddKillableNodeAsync("c"));
+        await StartAsync();
+        await CreateAsync("[{'name': 'root', 'size': '8Mi', 'replicas': 3}, {'name': 'data', 'size': '4Mi', 'replicas': 3}]");
+        string uid = $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"{Vms}/vm")).Body["metadata"]!["uid"]}";
+        string[] volumes = ["vm-root", "vm-data"];
+
+        VmInstance? lost = null;
+        for (int copies = 3; copies > 0; copies--)
+        {
+            VmInstance instance = (await VmAsync(s => s.Record.Primary is { } now && now.Node != lost?.Node)).Record.Primary!;
+            await using FakeKeeper keeper = new(new(Cluster.Agents[instance.Node].SocketDirectory, uid, instance.Token));
+            foreach (string volume in volumes)
+            {
+                await Cluster.StatusIsAsync(volume, "currentPrimary", instance.Node);
+                await Cluster.StatusIsAsync(volume, "copiesInSync", $"{copies}");
+                await Cluster.PhaseAsync(volume, copies > 1 ? "Protected" : "Degraded");
+                await GuestAsync(volume, $"read -P {3 - copies} 0 1M");
+                await GuestAsync(volume, $"write -P {4 - copies} 0 1M");
+            }
+
+            await VmAsync(s => s.Phase == (copies > 1 ? VmPhase.Protected : VmPhase.NotProtected));
+            await Cluster.Agents[instance.Node].KillAsync();
+            lost = instance;
+        }
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task The_disks_of_a_VM_get_and_lose_their_third_copy_on_the_same_node()
+    {
+        await StartAsync("a", "b", "c", "d", "e");
+        await CreateAsync(Disks(2));
+        await VmAsync(s => s.Record.Primary is not null);
+
+        foreach (int replicas in new[] { 3, 2 })
+        {
+            await PatchAsync($"{{'spec': {{'disks': {Disks(replicas)}}}}}");
+            await Cluster.StatusIsAsync("vm-root", "copiesInSync", $"{replicas}");
+            await Cluster.StatusIsAsync("vm-data", "copiesInSync", $"{replicas}");
+            (await NodesAsync("vm-data")).ShouldBe(await NodesAsync("vm-root"), ignoreOrder: true);
+        }
+
+        static string Disks(int count) =>
+            $"[{{'name': 'root', 'size': '8Mi', 'replicas': {count}}}, {{'name': 'data', 'size': '4Mi', 'replicas': {count}}}]";
+    }
+
     /// <summary>This cluster lacks the policy that refuses the deletion.</summary>
     [Fact]
     public async Task A_disk_is_neither_reverted_while_its_VM_runs_nor_deleted_while_that_exists()
@@ -290,11 +338,8 @@ public sealed class VmDiskTests(KubeApiServerFixture kube) : VmClusterTest(kube)
         }
     }
 
-    private async Task<string[]> NodesAsync(string volume)
-    {
-        JsonNode status = (await Cluster.VolumeAsync(volume))["status"]!;
-        return [$"{status["currentPrimary"]}", $"{status["currentSecondary"]}"];
-    }
+    private async Task<string[]> NodesAsync(string volume) =>
+        [.. VolumeDocument.FromJson<ReplicatedVolume>($"{await Cluster.VolumeAsync(volume)}").Status!.Nodes()];
 
     private async Task GuestAsync(string volume, string command) =>
         (await Tool.RunAsync("qemu-io", "-f", "raw", "-c", command, (await Cluster.StatusAsync(volume, "endpoint.uri"))!)).EnsureSuccess();
