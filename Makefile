@@ -39,7 +39,7 @@ SEED ?=
 # Each takes less than an hour on two cores.
 PARTS ?= rare ui-test large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
 	vm migration kvm vlan hardware iso memory stages powercut fuzz chaos standby pauses deaths lossy load \
-	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage
+	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage simulate-three
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net11.0/Colo.Simulation
 STACKED_CLUSTER = eng/precompile.sh && tests/faults/Colo.Stacked/bin/$(CONFIGURATION)/net11.0/colo-stacked
@@ -49,7 +49,7 @@ export DOTNET_CLI_TELEMETRY_OPTOUT := 1
 export DOTNET_NOLOGO := 1
 
 .PHONY: help deps build run run-vm vm test lint verify rare seeds faults bench format fuzz powercut stages chaos memory upgrade kubevirt scale
-.PHONY: simulate simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage e2e e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-kubevirt images manifests crds clean
+.PHONY: simulate simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage simulate-three e2e e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-kubevirt images manifests crds clean
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -208,7 +208,7 @@ fuzz: deps build ## Send damaged input to all parsers
 	@mkdir -p artifacts/fuzz
 	@tests/faults/Colo.Fuzz/bin/$(CONFIGURATION)/net11.0/colo-fuzz --seconds $(FUZZ_SECONDS) --out artifacts/fuzz
 
-simulate: simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage ## Run 9,700 fixed and 50 random seeds of the fault simulator
+simulate: simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage simulate-three ## Run 12,200 fixed and 50 random seeds of the fault simulator
 
 simulate-mixed: build ## The seeds of simulate with all kinds of faults
 	@$(SIMULATOR) --first $(SEED_FIRST) --seeds $(SEEDS) --coverage
@@ -238,6 +238,11 @@ simulate-unusable: build ## ... in which the complete copy is unusable for minut
 simulate-damage: build ## ... in which the copies have checksums, and blocks are damaged silently
 	@$(SIMULATOR) --first 90000 --seeds $$(($(SEEDS) / 2))
 	@for first in 40 30000 40000 50000; do $(SIMULATOR) --first $$first --seeds $$(($(SEEDS) / 10)) --checksums || exit; done
+
+simulate-three: build ## ... with three copies, from each of these ranges
+	@for first in 00000 10000 20000 30000 40000 50000 60000 70000 80000 90000; do \
+		$(SIMULATOR) --first 30$$first --seeds $$(($(SEEDS) / 4)) || exit; \
+	done
 
 chaos: deps build ## Kill, freeze and isolate real processes under load (root)
 	@tests/faults/Colo.Chaos/bin/$(CONFIGURATION)/net11.0/colo-chaos --rounds $(ROUNDS) $(if $(SEED),--seed $(SEED))

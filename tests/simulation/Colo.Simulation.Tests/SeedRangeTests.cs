@@ -19,6 +19,20 @@ public sealed class SeedRangeTests
     public async Task The_first_seed_of_a_range_keeps_every_promise(int first) =>
         (await Simulator.RunAsync("--first", $"{first}", "--seeds", "1")).EnsureSuccess();
 
+    [Theory]
+    [InlineData(0)]
+    [InlineData(World.Profile.FirstPodSeed)]
+    [InlineData(World.Profile.FirstMigrationSeed)]
+    [InlineData(World.Profile.FirstMoveSeed)]
+    [InlineData(World.Profile.FirstOutageSeed - World.Profile.FirstThreeCopySeed)]
+    [InlineData(World.Profile.FirstSingleLossSeed)]
+    [InlineData(World.Profile.FirstCopyChangeSeed)]
+    [InlineData(World.Profile.FirstSnapshotSeed)]
+    [InlineData(World.Profile.FirstChecksumSeed + 1)]
+    public async Task The_first_seed_of_a_range_keeps_every_promise_with_three_copies(int first) =>
+        (await Simulator.RunAsync("--seed", $"{World.Profile.FirstThreeCopySeed + first}", "--coverage"))
+            .EnsureSuccess().ShouldContain(Faults.PeerSteps.InSync);
+
     [Theory, Trait("Run", "faults")]
     [InlineData(World.Profile.FirstPodSeed, "case:a consumer is replaced while it runs")]
     [InlineData(World.Profile.FirstFollowingSeed, "case:a request of FollowingGuests waits for a promotion")]

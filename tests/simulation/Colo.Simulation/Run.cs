@@ -53,6 +53,7 @@ internal sealed class Run
         (IReadOnlyList<Fault> drawn, TimeSpan period) = profile switch
         {
             { HasSingleLoss: true } when SingleLoss.Of(seed) is var single => (single, SingleLoss.PeriodOf(single)),
+            { HasOutages: true } => ([], TimeSpan.Zero),
             { HasSnapshots: true } => (SnapshotFaults.Of(seed, FaultPeriod), FaultPeriod),
             { ChangesCopies: true } => (CopyChanges.Of(seed, FaultPeriod), FaultPeriod),
             { HasBuffersInPool: true } => (BufferLoss.Of(seed), BufferLoss.Period),
@@ -99,7 +100,7 @@ internal sealed class Run
 
     private async Task WatchAsync(SimProcess watcher)
     {
-        await watcher.Time.DelayAsync(faultPeriod);
+        await (world.Profile.HasOutages ? new Outages(world, watcher, IsProtected).RunAsync() : watcher.Time.DelayAsync(faultPeriod));
         world.Trace.Log("no more faults");
         injector.End();
         world.Users.Calm();
@@ -116,7 +117,7 @@ internal sealed class Run
         if (world.Volume.Spec.Replicas == 1)
         {
             await SingleCopyChecks.SettleAsync(world, watcher, Recovery);
-            world.SetReplicas(2);
+            world.SetReplicas(world.Profile.Copies);
         }
 
         if (!await RecoverAsync(watcher, mayRefuse: !world.Profile.HasSingleLoss))
@@ -186,16 +187,15 @@ internal sealed class Run
     private bool WaitsForUnusableSecondary() =>
         world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } record
         && world.Machine(record.Primary).Agent?.Volume.Primary is { Replica.Takeover.WaitsForReachableSecondary: true }
-        && world.Machine(record.Secondary).Agent?.Volume is { HasReplica: false } or { Fault: not null };
+        && record.Candidates.Any(node => world.Machine(node).Agent?.Volume is { HasReplica: false } or { Fault: not null });
 
+    /// <summary>All wanted copies are in sync, and the primary has no other peer.</summary>
     private bool IsProtected() =>
-        world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { SecondaryState: SecondaryState.InSync }
-        && world.Sizes.HasGrown() && !IsMoving(world.Arbiter.Record);
+        world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { NextSecondary: "" } record
+        && record.Candidates.Count == world.Volume.Spec.Replicas - 1 && record.Candidates.Count == record.Secondaries.Count
+        && world.Sizes.HasGrown() && world.Machine(record.Primary).Agent!.Volume.Status().Peers.All(peer => record.IsInSync(peer.Node));
 
-    private bool IsMoving(VolumeRecord record) =>
-        record.NextSecondary.Length > 0 || world.Machine(record.Primary).Agent?.Volume.Primary?.Replica.Move is not null;
-
-    /// <summary>Pauses the guests, then checks every sector and compares both copies.</summary>
+    /// <summary>Pauses the guests, then checks every sector and compares all copies.</summary>
     private async Task QuiesceAsync(SimProcess watcher)
     {
         TimeSpan limit = world.Engine.Elapsed + Recovery;
@@ -225,14 +225,14 @@ internal sealed class Run
             return;
         }
 
-        if (IsProtected() && PrimaryDiskErrors == repairedErrors)
+        foreach (Machine copy in IsProtected() && PrimaryDiskErrors == repairedErrors ? world.Copies[1..] : [])
         {
             int[] one = Content.ValuesOf(world.Machine(world.Arbiter.Record!.Primary).Medium!.Content);
-            int[] other = Content.ValuesOf(world.Machine(world.Arbiter.Record.Secondary).Medium!.Content);
+            int[] other = Content.ValuesOf(copy.Medium!.Content);
             int differing = Enumerable.Range(0, one.Length).FirstOrDefault(s => one[s] != other[s], -1);
             if (differing >= 0)
             {
-                world.Violated(new("9 the replicas are equal", $"sector {differing} holds {one[differing]} and {other[differing]}"));
+                world.Violated(new("9 the replicas are equal", $"sector {differing} holds {one[differing]}, and {other[differing]} on {copy.Node}"));
                 return;
             }
 

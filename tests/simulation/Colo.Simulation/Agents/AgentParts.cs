@@ -74,7 +74,7 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
     public IReplicaFiles FilesOf(string pool, string uid) => new SimFiles(this);
 
     public IVolumeRecordStore RecordsOf(ReplicaSpec spec) =>
-        Mutant.WrapOfAgent(new SimRecordStore(Process, Node, Network, World.Arbiter) { BeforeUpdate = CheckOwnDisk });
+        Mutant.WrapOfAgent(new SimRecordStore(Process, Node, Network, World.Arbiter) { BeforeUpdate = CheckUpdate });
 
     public Task<ISecondaryConnection> ConnectAsync(PeerSpec peer, string uid, long term, CancellationToken token) =>
         SimConnection.ConnectAsync(this, peer, uid, term, token);
@@ -142,8 +142,13 @@ internal sealed record AgentParts(SimProcess Process, Machine Machine, SimWorld 
     public Task PromotedAsync(ReplicaSpec spec, IBlockDevice served) =>
         Mutant.AfterPromotionAsync(World.Promotions.PromotedAsync(Machine, spec, served), this);
 
-    private void CheckOwnDisk(VolumeRecord expected, VolumeRecord next)
+    private void CheckUpdate(VolumeRecord expected, VolumeRecord next)
     {
+        if (next.Term == expected.Term && !expected.PrimaryMayChangeTo(next))
+        {
+            World.Violated(new("1 a primary changes only the states of its secondaries", $"{Node} changes {expected} to {next}"));
+        }
+
         // A disk that has not answered for less than a second may only be slow. The primary does not see the checksums' own requests.
         bool isSilent = !Profile.HasChecksums && Machine.Disk is { Hangs: true, Hung.Count: > 0 } disk
             && World.Engine.Elapsed - disk.HungSince > TimeSpan.FromSeconds(1);

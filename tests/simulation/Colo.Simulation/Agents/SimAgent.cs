@@ -188,10 +188,6 @@ internal sealed class SimAgent
             case DetachSecondaryRequest detach:
                 await Volume.DetachAsync(detach.Volume.Term, token);
                 return Volume.Status();
-            case MoveSecondaryRequest move:
-                await Volume.MoveAsync(move.Volume.Term, move.Step, PrepareParser.ParsePeer(move.Peer), token);
-                parts.Coverage.Count(Faults.Evacuations.Done(move.Step));
-                return Volume.Status();
             case ReleaseRequest release:
                 await Volume.ReleaseAsync(release.Volume.Term, token);
                 return new ReleaseReply();

@@ -63,6 +63,29 @@ internal sealed class AcknowledgementChecks(SimWorld world)
         world.Coverage.Count(isDegraded ? "check:5 acknowledged while degraded" : "check:5 acknowledged by both");
     }
 
+    /// <summary>Invariant 35. A later write may have replaced the content, and a power loss may have dropped it.</summary>
+    /// <param name="before">Each machine's disk when the write began, with the number of its writes until then.</param>
+    private void CheckCandidates(AgentParts parts, long term, BlockRange range, (Medium? Disk, long Writes)[] before)
+    {
+        foreach ((Machine peer, (Medium? disk, long writes)) in world.Machines.Zip(before))
+        {
+            if (world.Arbiter is not { IsEditedToStale: false, Record: { } record } || record.Term != term || !record.IsInSync(peer.Node)
+                || parts.Process.IsDead || disk != peer.Medium || !EqualCopies.AreComparable(world, parts.Machine, peer))
+            {
+                continue;
+            }
+
+            world.Coverage.Count("check:35 acknowledged by a copy in sync");
+            if (Enumerable.Range((int)(range.Offset / Medium.SectorBytes), (int)(range.Length / Medium.SectorBytes))
+                .Any(sector => !disk!.IsWrittenSince(sector, writes) && !disk.Sector(sector).SequenceEqual(parts.Machine.Medium!.Sector(sector))))
+            {
+                world.Violated(new(
+                    "35 a copy in sync has every acknowledged write",
+                    $"{parts.Node} acknowledges a write at {range.Offset}+{range.Length} without {peer.Node}: {record}"));
+            }
+        }
+    }
+
     private void Violated(Machine machine, BlockRange range, string what) =>
         world.Violated(new(Promise, $"{machine.Node} acknowledges a write at {range.Offset}+{range.Length}, and {what}"));
 
@@ -71,17 +94,20 @@ internal sealed class AcknowledgementChecks(SimWorld world)
     {
         public override ValueTask<BlockStatus> WriteAsync(
             long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-            LookAsync(new(offsetBytes, source.Length), base.WriteAsync(offsetBytes, source, flags));
+            LookAsync(new(offsetBytes, source.Length), Disks(), base.WriteAsync(offsetBytes, source, flags));
 
         public override ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
-            LookAsync(range, base.WriteZeroesAsync(range, flags));
+            LookAsync(range, Disks(), base.WriteZeroesAsync(range, flags));
 
-        private async ValueTask<BlockStatus> LookAsync(BlockRange range, ValueTask<BlockStatus> written)
+        private (Medium?, long)[] Disks() => [.. parts.World.Machines.Select(machine => (machine.Medium, machine.Medium?.Writes ?? 0))];
+
+        private async ValueTask<BlockStatus> LookAsync(BlockRange range, (Medium?, long)[] before, ValueTask<BlockStatus> written)
         {
             BlockStatus status = await written;
             if (status == BlockStatus.Ok)
             {
                 parts.World.Acknowledgements.Acknowledged(parts, replica, range);
+                parts.World.Acknowledgements.CheckCandidates(parts, replica.Term.Value, range, before);
             }
 
             return status;

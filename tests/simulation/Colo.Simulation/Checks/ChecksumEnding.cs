@@ -12,7 +12,7 @@ internal sealed class ChecksumEnding(SimWorld world, SimProcess watcher, TimeSpa
 {
     private const string Covered = "33 an idle copy is covered";
 
-    private Machine[] Copies => [world.Machine(world.Arbiter.Record!.Primary), world.Machine(world.Arbiter.Record.Secondary)];
+    private Machine[] Copies => world.Copies;
 
     private bool IsProtected => world.Operator!.Situation == VolumeState.Protected;
 
@@ -21,9 +21,9 @@ internal sealed class ChecksumEnding(SimWorld world, SimProcess watcher, TimeSpa
         world.Intent = world.Intent with { Verify = "last verify" };
         await UntilAsync(
             () => world.Intent.Verify is null && !world.Verifies.IsRunning(Copies[0]), "14 recovery", "the last verify has not ended");
-        foreach (int block in world.Damage.EverDamaged.Where(block => Copies.Count(copy => IsBad(copy, block)) == 1))
+        foreach (int block in world.Damage.EverDamaged.Where(block => Copies.DistinctBy(copy => IsBad(copy, block)).Count() > 1))
         {
-            string node = Copies.Single(copy => IsBad(copy, block)).Node;
+            string node = Copies.First(copy => IsBad(copy, block)).Node;
             world.Violated(new(DamageChecks.GoodCopyStays, $"the last verify has left block {block} of {node} damaged"));
         }
 

@@ -13,19 +13,19 @@ internal sealed class ClearingChecks(SimWorld world)
 {
     private const string Promise = "6 a bit is cleared only when the grain is durable on both disks";
 
-    /// <summary>By primary: when the last successful flush of its secondary was requested.</summary>
-    private readonly Dictionary<string, (string Peer, long AskedAt)> flushed = new(StringComparer.Ordinal);
+    /// <summary>When the last successful flush of a peer was requested.</summary>
+    private readonly Dictionary<(string Primary, string Peer), long> flushed = [];
 
     /// <summary>By primary: <see cref="Medium.Writes"/> at the last attach. The activity log covers later writes.</summary>
     private readonly Dictionary<string, long> writesAtAttach = new(StringComparer.Ordinal);
 
     public void Attached(Machine primary, string peer)
     {
-        flushed[primary.Node] = (peer, -1);
+        flushed[(primary.Node, peer)] = -1;
         writesAtAttach[primary.Node] = primary.Medium!.Writes;
     }
 
-    public void Flushed(Machine primary, string peer, long askedAt) => flushed[primary.Node] = (peer, askedAt);
+    public void Flushed(Machine primary, string peer, long askedAt) => flushed[(primary.Node, peer)] = askedAt;
 
     /// <summary>Called before the map is written.</summary>
     public void Writes(Machine machine, LineageFiles files, long offsetBytes, ReadOnlySpan<byte> bits)
@@ -122,14 +122,14 @@ internal sealed class ClearingChecks(SimWorld world)
     private void Check(Machine machine, LineageFiles files, long grain)
     {
         Machine target = world.Machine(files.Record.PeerNode);
-        if (!EqualCopies.AreComparable(world, machine, target) || !flushed.TryGetValue(machine.Node, out (string Peer, long AskedAt) last))
+        if (!EqualCopies.AreComparable(world, machine, target) || !flushed.TryGetValue((machine.Node, target.Node), out long askedAt))
         {
             return;
         }
 
         int first = (int)(grain * LineageFiles.GrainBytes / Medium.SectorBytes);
         int end = Math.Min(first + (LineageFiles.GrainBytes / Medium.SectorBytes), machine.Medium!.Sectors);
-        foreach (int sector in EqualCopies.Differing(world, machine, target, first, end, stable: true, last.AskedAt))
+        foreach (int sector in EqualCopies.Differing(world, machine, target, first, end, stable: true, askedAt))
         {
             world.Violated(new(Promise, $"{machine.Node} clears grain {grain}, and sector {sector} is not durable on {target.Node}"));
             return;

@@ -100,8 +100,7 @@ internal sealed class ForcedFailovers(SimWorld world)
             forcedTerm = now.Term;
         }
 
-        foreach (string node in new[] { before.Primary, before.Secondary }.Where(
-            n => n.Length > 0 && IsComplete(before, n) && !IsComplete(now, n)))
+        foreach (string node in before.Candidates.Prepend(before.Primary).Where(node => !IsComplete(now, node)))
         {
             MarkStale(node, wasPrimary: node == before.Primary);
         }
@@ -305,6 +304,5 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <param name="WasPrimary">It was the primary, and served until it saw the new record.</param>
     private sealed record StaleCopy(Registers Content, long Since, bool MayHaveMore, bool WasPrimary = false);
 
-    private static bool IsComplete(VolumeRecord record, string node) =>
-        record.Primary == node || (record.Secondary == node && record.SecondaryState == SecondaryState.InSync);
+    private static bool IsComplete(VolumeRecord record, string node) => record.Primary == node || record.IsInSync(node);
 }

@@ -14,7 +14,7 @@ internal static class JournalChecks
     /// <summary>Called when a write is passed to a disk.</summary>
     public static void Writes(SimWorld world, Machine machine, long offsetBytes, byte[] content)
     {
-        if (JournalFor(world, machine) is var (peer, journal))
+        foreach ((Medium peer, IReadOnlyList<BlockRange> journal) in JournalsFor(world, machine))
         {
             int first = (int)(offsetBytes / Medium.SectorBytes);
             Require(world, machine, journal, Enumerable.Range(first, content.Length / Medium.SectorBytes).Where(sector =>
@@ -24,9 +24,9 @@ internal static class JournalChecks
 
     /// <summary>Called when a sync point settles. The secondary will drop the writes from before the previous one.</summary>
     /// <param name="earlierWrites"><see cref="Medium.Writes"/> when that one was sent.</param>
-    public static void Settles(SimWorld world, Machine machine, long earlierWrites)
+    public static void Settles(SimWorld world, Machine machine, Machine peer, long earlierWrites)
     {
-        if (world.Machine(machine.Lineage!.Record.PeerNode) is var peer && EqualCopies.AreComparable(world, machine, peer))
+        if (Covers(world, machine, peer) && EqualCopies.AreComparable(world, machine, peer))
         {
             Medium own = machine.Medium!;
             Require(world, machine, [], Losable(own, peer.Medium!).Where(sector => !own.IsWrittenSince(sector, earlierWrites)));
@@ -36,7 +36,7 @@ internal static class JournalChecks
     /// <summary>Called when the secondary has stored a sync point, and so may have shortened its journal.</summary>
     public static void SyncPointStored(SimWorld world, Machine machine)
     {
-        if (JournalFor(world, machine) is var (peer, journal))
+        foreach ((Medium peer, IReadOnlyList<BlockRange> journal) in JournalsFor(world, machine))
         {
             world.Coverage.Count("check:6 secondary's journal shortened");
             Require(world, machine, journal, Losable(machine.Medium!, peer));
@@ -46,13 +46,27 @@ internal static class JournalChecks
     private static IEnumerable<int> Losable(Medium own, Medium peer) =>
         own.DirtySectors().Where(sector => !own.StableSector(sector).SequenceEqual(peer.Sector(sector)) && !peer.Rotten.Contains(sector));
 
-    private static (Medium Peer, IReadOnlyList<BlockRange> Journal)? JournalFor(SimWorld world, Machine machine) =>
-        machine is { State.Spec.Role: Role.Primary, Lineage.Record: { Attached: true, PeerNode.Length: > 0 } record }
-        && world.Machine(record.PeerNode) is { IsRunning: true, Agent.Volume.Secondary.Replica: { } secondary } peer
-        && EqualCopies.AreComparable(world, machine, peer)
-        && secondary.ReportLineage() is { Journal: { } journal } report && record.WasLastPairedWith(peer.Node, report.Record.Current)
-            ? (peer.Medium!, journal)
-            : null;
+    /// <summary>True for the partner, and for a further peer that can take over.</summary>
+    private static bool Covers(SimWorld world, Machine machine, Machine peer) => machine.Lineage!.Record.PeerNode == peer.Node
+        || (world.Arbiter.Record is { } record && record.Primary == machine.Node && record.IsInSync(peer.Node));
+
+    private static IEnumerable<(Medium Peer, IReadOnlyList<BlockRange> Journal)> JournalsFor(SimWorld world, Machine machine)
+    {
+        foreach (Machine peer in world.Machines)
+        {
+            if (machine is { State.Spec.Role: Role.Primary, Lineage.Record: { Attached: true } record }
+                && peer is { IsRunning: true, Agent.Volume.Secondary.Replica: { } secondary }
+                && Covers(world, machine, peer)
+                && EqualCopies.AreComparable(world, machine, peer)
+                && secondary.ReportLineage() is { Journal: { } journal } report
+                && (record.PeerNode == peer.Node
+                    ? record.WasLastPairedWith(peer.Node, report.Record.Current)
+                    : report.Record.Current == record.Current))
+            {
+                yield return (peer.Medium!, journal);
+            }
+        }
+    }
 
     private static void Require(SimWorld world, Machine machine, IReadOnlyList<BlockRange> journal, IEnumerable<int> sectors)
     {

@@ -4,7 +4,7 @@ using Colo.Simulation.World;
 namespace Colo.Simulation.Checks;
 
 /// <summary>Invariants 1 and 8: checks every change of the volume record.</summary>
-internal sealed class RecordRules(Action<ViolationException> violated, Action<VolumeRecord> inSync, SimWorld world)
+internal sealed class RecordRules(Action<ViolationException> violated, Action<VolumeRecord, string> inSync, SimWorld world)
 {
     /// <summary>The last record of the term before the current one.</summary>
     private VolumeRecord? ofFormerTerm;
@@ -44,7 +44,7 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
         {
             violated(new("1 one primary per term", $"{before} became {now}"));
         }
-        else if (now.Term > before.Term && (now.Primary != before.Secondary || before.SecondaryState != SecondaryState.InSync)
+        else if (now.Term > before.Term && !before.IsInSync(now.Primary)
             && !isAccepted && !(trustsSwap && now.Primary == before.Primary))
         {
             violated(new("8 only an InSync secondary is promoted", $"{before} became {now}"));
@@ -59,10 +59,15 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
 
         // A primary that never got the answer to its Stale still holds I/O. A rebuild only returns to the record from before that.
         bool undoesUnseenStale = replaced is null && world.Machine(now.Primary).SuspendedAt is not null;
-        if (now.SecondaryState == SecondaryState.InSync && before.SecondaryState != SecondaryState.InSync && now.Term == before.Term
-            && !undoesUnseenStale)
+        foreach (string node in now.Term == before.Term && !undoesUnseenStale ? now.Candidates.Except(before.Candidates) : [])
         {
-            inSync(now);
+            inSync(now, node);
+            world.Coverage.Count(now.Candidates.Count > 1 ? Faults.PeerSteps.InSync : "case:a partner is in sync");
+        }
+
+        if (now.Term == before.Term && now.Candidates.Count > 0 && before.Candidates.Any(n => now.StateOf(n) == SecondaryState.Stale))
+        {
+            world.Coverage.Count(Faults.PeerSteps.Left);
         }
 
         CheckMove(before, now);
@@ -70,19 +75,15 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
 
     private void CheckMove(VolumeRecord before, VolumeRecord now)
     {
-        if (before.SecondaryState != SecondaryState.InSync)
-        {
-            return;
-        }
-
-        if (now.SecondaryState != SecondaryState.InSync && world.Profile.HasOnlyMoves)
+        bool removesCandidate = before.Candidates.Any(node => node != now.Primary && !now.ReplicatesTo(node));
+        int fewest = removesCandidate ? world.Profile.Copies - 1 : Math.Min(1, before.Candidates.Count);
+        if (world.Profile.HasOnlyMoves && now.Candidates.Count < fewest)
         {
             violated(new("9 a move drops no copy", $"{before} became {now}"));
         }
-        else if (now.SecondaryState == SecondaryState.InSync && now.Term == before.Term && now.Secondary != before.Secondary)
+        else if (removesCandidate && now.IsInSync(before.NextSecondary))
         {
             world.Coverage.Count(Faults.Evacuations.Swapped);
-            world.Swapped(now);
         }
     }
 

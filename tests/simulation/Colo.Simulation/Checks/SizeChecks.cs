@@ -40,8 +40,8 @@ internal sealed class SizeChecks(SimWorld world)
         }
     }
 
-    /// <summary>True if both recorded copies have the size of the spec, or that which was reached before an impossible request.</summary>
+    /// <summary>True if all recorded copies have the size of the spec, or that which was reached before an impossible request.</summary>
     public bool HasGrown() => world.Arbiter.Record is { } record
-        && world.Machine(record.Primary).Medium?.LengthBytes is { } bytes && bytes == world.Machine(record.Secondary).Medium?.LengthBytes
+        && world.Machine(record.Primary).Medium?.LengthBytes is { } bytes && world.Copies.All(copy => copy.Medium?.LengthBytes == bytes)
         && (bytes == world.Volume.Spec.Size.Bytes || world.Volume.Spec.Size.Bytes > world.Profile.DiskBytes);
 }

@@ -12,10 +12,12 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     private bool hasLineage;
     private LineageReport? report;
     private bool hasBegun;
+    private bool isFurther;
     private long writesAtSyncPoint;
 
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
+        isFurther |= !hasBegun && parts.Machine.Agent?.Volume.Primary?.Replica.ServeState == ServeState.Replicating;
         parts.Machine.BeforeLineageRead?.Invoke();
         report = parts.Profile.KeepsLineage ? await base.ReadLineageAsync(token) : null;
         if (report is null && parts.Profile.KeepsLineage)
@@ -31,7 +33,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     {
         IBlockDevice? digests = parts.Profile.OffersDigests ? await base.OpenDigestsAsync(token) : null;
         parts.Coverage.Count(digests is null ? "case:a resync cannot compare" : "case:a resync compares");
-        return digests;
+        return digests is null ? null : new WatchedDigests(digests, this);
     }
 
     public override async ValueTask<IBlockDevice?> OpenDamageAsync(CancellationToken token) =>
@@ -40,12 +42,14 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     public override ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None)
     {
         Begin();
+        Reaches(offsetBytes + source.Length);
         return base.WriteAsync(offsetBytes, source, flags);
     }
 
     public override ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None)
     {
         Begin();
+        Reaches(range.End);
         return base.WriteZeroesAsync(range, flags);
     }
 
@@ -62,11 +66,21 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         return status;
     }
 
+    public override ValueTask<BlockStatus> CheckpointAsync(long epoch)
+    {
+        if (isFurther && !parts.Process.IsDead && parts.World.Arbiter.Record?.IsInSync(PeerNode) == false)
+        {
+            parts.Coverage.Count(Faults.PeerSteps.Bound);
+        }
+
+        return base.CheckpointAsync(epoch);
+    }
+
     public override async ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles)
     {
         if (settles && !parts.Process.IsDead)
         {
-            JournalChecks.Settles(parts.World, parts.Machine, writesAtSyncPoint);
+            JournalChecks.Settles(parts.World, parts.Machine, parts.World.Machine(PeerNode), writesAtSyncPoint);
         }
 
         long writes = parts.Machine.Medium?.Writes ?? 0;
@@ -90,9 +104,9 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         }
 
         // The primary cannot know that the copy was replaced since its report. That is a violation only if the new copy accepts.
-        if (parts.Profile.HasThirdNode && (hasBegun || !(announcement.IsEqual || announcement.History.Contains(announcement.From))))
+        if (hasBegun || isFurther)
         {
-            await AnnounceInMoveAsync(announcement, token);
+            await AnnounceWithoutMapAsync(announcement, token);
         }
         else if (parts.World.Machine(PeerNode).State?.Generation == report?.Record.Life)
         {
@@ -114,8 +128,8 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         }
     }
 
-    /// <summary>A move copies everything without a map. Its end only renames the content of both disks.</summary>
-    private async Task AnnounceInMoveAsync(LineageAnnouncement announcement, CancellationToken token)
+    /// <summary>A further peer has no dirty map. A later announcement only renames the content of both disks.</summary>
+    private async Task AnnounceWithoutMapAsync(LineageAnnouncement announcement, CancellationToken token)
     {
         World.Machine peer = parts.World.Machine(PeerNode);
         peer.Medium?.Generations.UnionWith(parts.Machine.Medium?.Generations ?? []);
@@ -124,6 +138,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
             parts.World.Verifies.Heal(peer);
             parts.World.Forced.ResyncBegins(parts.Machine, peer, report);
             peer.HasLostWrites = false;
+            parts.Coverage.Count(Faults.PeerSteps.Attached);
         }
 
         hasBegun = true;
@@ -160,6 +175,17 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         {
             hasBegun = true;
             parts.World.Forced.ResyncBeginsUnannounced(parts.World.Machine(PeerNode));
+        }
+    }
+
+    private void Reaches(long endBytes) => Faults.Outages.Resyncs(parts.World, parts.Node, PeerNode, endBytes);
+
+    private sealed class WatchedDigests(IBlockDevice digests, WatchedLink link) : WrappedDevice(digests)
+    {
+        public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+        {
+            link.Reaches((offsetBytes + destination.Length) * link.LengthBytes / LengthBytes);
+            return base.ReadAsync(offsetBytes, destination);
         }
     }
 }

@@ -59,14 +59,11 @@ internal sealed class Person(SimWorld world)
             await watcher.Time.DelayAsync(TimeSpan.FromSeconds(1));
         }
 
-        if (world.Intent.Resync is null && world.Arbiter.Record is { Secondary.Length: > 0 } record
-            && (IsDamage(ReplicaOf(record.Secondary).Fault) || IsDamage(ReplicaOf(record.Primary).Primary?.AttachFailure)))
+        if (world.Intent.Resync is null && world.Copies.Skip(1).FirstOrDefault(copy => DamageOf(copy.Node) is not null) is { } damaged)
         {
-            world.Trace.Log(
-                $"the user rebuilds the copy of {record.Secondary}: "
-                + $"{ReplicaOf(record.Secondary).Fault ?? ReplicaOf(record.Primary).Primary!.AttachFailure}");
+            world.Trace.Log($"the user rebuilds the copy of {damaged.Node}: {DamageOf(damaged.Node)}");
             world.Coverage.Count("end:copy rebuilt");
-            world.Intent = world.Intent with { Resync = record.Secondary };
+            world.Intent = world.Intent with { Resync = damaged.Node };
             await watcher.Time.DelayAsync(TimeSpan.FromSeconds(1));
         }
     }
@@ -86,6 +83,13 @@ internal sealed class Person(SimWorld world)
     private bool HasSwappedRoles() =>
         world.Operator!.Situation == VolumeState.PrimaryLost && world.Arbiter.TrustedSwap is not null
         && world.Operator.Message.Contains("--accept-data-loss", StringComparison.Ordinal);
+
+    private string? DamageOf(string node)
+    {
+        Replica primary = ReplicaOf(world.Arbiter.Record!.Primary);
+        string? refusal = primary.Primary is null ? null : primary.Status().Peers.FirstOrDefault(peer => peer.Node == node)?.AttachFailure;
+        return new[] { ReplicaOf(node).Fault, refusal }.FirstOrDefault(IsDamage);
+    }
 
     private static bool IsDamage(string? reason) => reason is not null && Damage.Any(d => reason.Contains(d, StringComparison.Ordinal));
 

@@ -124,9 +124,6 @@ internal sealed class SimCalls(SimProcess from, string node, SimWorld world)
         public override AsyncUnaryCall<VolumeStatus> DetachSecondaryAsync(DetachSecondaryRequest request, CallOptions options) =>
             Call<VolumeStatus>(request, options);
 
-        public override AsyncUnaryCall<VolumeStatus> MoveSecondaryAsync(MoveSecondaryRequest request, CallOptions options) =>
-            Call<VolumeStatus>(request, options);
-
         public override AsyncUnaryCall<ReleaseReply> ReleaseAsync(ReleaseRequest request, CallOptions options) =>
             Call<ReleaseReply>(request, options);
 

@@ -87,7 +87,7 @@ internal sealed class SimOperator
                 throw bug;
             }
 
-            string[] named = result.Seen.Record is { } record ? [record.Primary, record.Secondary] : [];
+            string[] named = result.Seen.Record is { } record ? [record.Primary, .. record.Secondaries.Select(copy => copy.Node)] : [];
             ChangeFinalizers(nodes => nodes.Except(result.Deleted.Except(named)));
             volume = volume with { Status = result.Status };
             if (result.Plan is { } plan)

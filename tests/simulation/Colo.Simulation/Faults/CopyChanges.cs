@@ -30,7 +30,7 @@ internal static class CopyChanges
         CheckpointInterval = null,
         KeepsLineage = true,
         CarriesCheckpoints = true,
-        HasThirdNode = seed % 3 != 0,
+        HasSpareNode = seed % 3 != 0,
         HasMoves = seed % 3 == 1,
         DiskBytes = 512 << 10,
     };
@@ -53,10 +53,11 @@ internal static class CopyChanges
 
         if (profile.HasMoves)
         {
-            string step = dice.Pick([Evacuations.Done(MoveStep.Copy), Evacuations.Done(MoveStep.Bind), Evacuations.Swapped]);
+            string step = dice.Pick([PeerSteps.Attached, PeerSteps.Bound, Evacuations.Swapped]);
             faults.Add(Draw(FaultKind.ReplicasChanged, TimeSpan.FromMilliseconds(5)) with { After = step });
         }
 
+        faults.AddRange(PeerSteps.Interruptions(seed, faults.Count + 1));
         return profile.Grows ? [.. faults, Draw(FaultKind.GrowthAsked, length)] : faults;
 
         Fault Draw(FaultKind kind, TimeSpan latest) => new(
@@ -70,7 +71,9 @@ internal static class CopyChanges
         bool isSingle = world.Volume.Spec.Replicas == 1;
         if (fault.Kind == FaultKind.ReplicasChanged)
         {
-            world.SetReplicas(isSingle ? 2 : 1);
+            // The count changes by one or two, and wraps around.
+            int step = fault.Chance < 1 ? 1 : world.Profile.Copies - 1;
+            world.SetReplicas(((world.Volume.Spec.Replicas - 1 + step) % world.Profile.Copies) + 1);
             return () => { };
         }
 

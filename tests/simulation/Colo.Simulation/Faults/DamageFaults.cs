@@ -26,7 +26,7 @@ internal static class DamageFaults
 
     private static readonly string[] Moments =
     [
-        "event:Attached Full", "event:Attached Bitmap", "serve:Suspended->Degraded", Evacuations.Done(MoveStep.Copy),
+        "event:Attached Full", "event:Attached Bitmap", "serve:Suspended->Degraded", PeerSteps.Attached,
         SnapshotFaults.Done(CutStep.Complete),
     ];
 
@@ -40,7 +40,7 @@ internal static class DamageFaults
             4 => SnapshotFaults.Adapt(local, seed),
 
             // The larger disk has two extents and two pages of checksums.
-            _ => local with { DiskBytes = seed % 3 == 0 ? 4608 << 10 : 512 << 10, HasThirdNode = false },
+            _ => local with { DiskBytes = seed % 3 == 0 ? 4608 << 10 : 512 << 10, HasSpareNode = false },
         };
         return chosen with { HasChecksums = true, HasSparseDisks = seed % 4 < 2 };
     }

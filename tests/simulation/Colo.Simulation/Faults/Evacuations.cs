@@ -9,7 +9,7 @@ internal static class Evacuations
 {
     public const string Swapped = "move:swapped";
 
-    private static readonly string[] Moments = [Done(MoveStep.Copy), Done(MoveStep.Bind), Done(MoveStep.Bind), Swapped, Swapped];
+    private static readonly string[] Moments = [PeerSteps.Attached, PeerSteps.Bound, PeerSteps.InSync, Swapped, Swapped];
 
     private static readonly FaultKind[] Interruptions =
     [
@@ -19,8 +19,6 @@ internal static class Evacuations
     ];
 
     private static readonly FaultKind[] DiskErrors = [FaultKind.WritesFail, FaultKind.FlushesFail, FaultKind.DiskFull, FaultKind.ReadsFail];
-
-    public static string Done(MoveStep step) => $"move:{step}";
 
     /// <summary>Keeps a few of the seed's faults, so that most moves get far, and aims others at the steps of a move.</summary>
     public static IReadOnlyList<Fault> FaultsOf(long seed, IReadOnlyList<Fault> usual)
@@ -50,7 +48,8 @@ internal static class Evacuations
         {
             if (world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } record && world.Excluded.Count == 0)
             {
-                await EmptyAsync(dice.Chance(0.8) ? record.Secondary : record.Primary, dice.Chance(0.2) ? dice.Pick(Moments) : "");
+                string secondary = record.Secondaries.Count > 1 ? dice.Pick(record.Secondaries).Node : record.Secondary;
+                await EmptyAsync(dice.Chance(0.8) ? secondary : record.Primary, dice.Chance(0.2) ? dice.Pick(Moments) : "");
             }
 
             await user.Time.DelayAsync(dice.Between(TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(4)));
@@ -69,6 +68,6 @@ internal static class Evacuations
             world.Excluded.Remove(node);
         }
 
-        bool HoldsCopy(string node) => world.Arbiter.Record!.Primary == node || world.Arbiter.Record.Secondary == node;
+        bool HoldsCopy(string node) => world.Arbiter.Record!.Primary == node || world.Arbiter.Record.ReplicatesTo(node);
     }
 }

@@ -302,7 +302,7 @@ internal enum FaultKind
     /// <summary>The guest pauses, and writes again while the primary flushes both disks to clear the activity log.</summary>
     WriteDuringClearing,
 
-    /// <summary>The user changes spec.replicas to its other value.</summary>
+    /// <summary>The user changes spec.replicas to another value.</summary>
     ReplicasChanged,
 
     /// <summary>The user moves a volume with one copy, by a request or by excluding its node.</summary>

@@ -17,7 +17,7 @@ internal sealed class FileDamage(SimWorld world)
 
     /// <summary>True if the record names it as primary or as InSync secondary.</summary>
     public bool IsReliedOn(Machine machine) => world.Arbiter.Record is { } record
-        && (record.Primary == machine.Node || (record.Secondary == machine.Node && record.SecondaryState == SecondaryState.InSync));
+        && (record.Primary == machine.Node || record.IsInSync(machine.Node));
 
     /// <summary>Replaces the disk file with a copy of it.</summary>
     public void Restore(Machine machine) => machine.DiskIdentity = $"disk {++files}";

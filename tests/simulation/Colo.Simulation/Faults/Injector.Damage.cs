@@ -85,7 +85,7 @@ internal sealed partial class Injector
     private string StateOf(Machine machine) =>
         !machine.IsRunning ? "a closed copy"
         : machine.Agent!.Volume.Primary?.Replica is not { } primary ? IsInSync(machine) ? "a secondary in sync" : "an outdated secondary"
-        : primary.Move is not null ? "a primary in a move"
+        : world.Arbiter.Record is { NextSecondary.Length: > 0 } ? "a primary in a move"
         : world.Volume.Spec.Replicas == 1 ? "a single copy"
         : primary.ResyncProgress is { State: ResyncState.Copying } ? "a primary in a resync"
         : $"a primary that is {primary.ServeState}";

@@ -152,7 +152,7 @@ internal sealed partial class Injector
             power.Off(secondary);
         }
 
-        When(() => world.Arbiter.Record!.Secondary != secondary.Node, fault.Lasts, isReplaced =>
+        When(() => !world.Arbiter.Record!.ReplicatesTo(secondary.Node), fault.Lasts, isReplaced =>
         {
             world.Coverage.Count(isReplaced ? "case:a third node" : "case:no third node");
             power.On(secondary);
@@ -168,7 +168,7 @@ internal sealed partial class Injector
         MoveAway(fault, secondary);
         When(() => secondary.LastDelete is not null && world.Excluded.Count == 0, timeout, isDeleted =>
         {
-            if (!isDeleted || world.Arbiter.Record is not { Secondary.Length: > 0 } moved || moved.Secondary == secondary.Node)
+            if (!isDeleted || world.Arbiter.Record is not { Secondary.Length: > 0 } moved || moved.ReplicatesTo(secondary.Node))
             {
                 return;
             }
@@ -186,8 +186,7 @@ internal sealed partial class Injector
         return Nothing;
     }
 
-    private bool IsInSync(Machine secondary) =>
-        world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } record && record.Secondary == secondary.Node;
+    private bool IsInSync(Machine secondary) => world.Arbiter.Record?.IsInSync(secondary.Node) == true;
 
     private static async Task RepeatAsync(SimAgent agent, DeleteRequest late)
     {

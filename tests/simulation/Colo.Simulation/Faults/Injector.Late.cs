@@ -20,7 +20,8 @@ internal sealed partial class Injector
             updateDice.Pick([SecondaryState.InSync, SecondaryState.InSync, SecondaryState.Stale, SecondaryState.Syncing]);
         world.Arbiter.DelayOfUpdate = (node, expected, next) =>
         {
-            if (isOver || node != primary.Node || next.SecondaryState != wanted || expected.SecondaryState == wanted)
+            if (isOver || node != primary.Node
+                || next.Secondaries.Except(expected.Secondaries).FirstOrDefault(copy => copy.State == wanted)?.Node is not { } peer)
             {
                 return TimeSpan.Zero;
             }
@@ -33,7 +34,7 @@ internal sealed partial class Injector
                 power.StartAgent(primary);
                 if (updateDice.Chance(0.7))
                 {
-                    world.Engine.After(fault.Lasts, Cut((node, next.Secondary), (next.Secondary, node)));
+                    world.Engine.After(fault.Lasts, Cut((node, peer), (peer, node)));
                 }
             });
             return updateDice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(6));

@@ -76,7 +76,7 @@ internal sealed partial class Injector
     {
         if (schedule.FirstOrDefault(f => f.Kind == FaultKind.CacheDiscardedAtKill) is { } loss)
         {
-            world.PeerOf(world.Machine(loss.Node)).NeverDiesInFlush = true;
+            world.Machines.ToList().ForEach(machine => machine.NeverDiesInFlush = machine.Node != loss.Node);
         }
     }
 

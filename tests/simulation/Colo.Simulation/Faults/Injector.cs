@@ -141,7 +141,9 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
         }
 
         Machine machine = world.Machine(fault.Node);
-        Machine other = world.PeerOf(machine);
+        Machine other = world.Profile.Copies > 2 && world.Copies.Except([machine]).ToArray() is [_, ..] others
+            ? dice.Pick(others)
+            : world.PeerOf(machine);
         world.Trace.Log($"FAULT {fault}");
         IReadOnlyList<string> during = FailoverPhases.WantedBy(world, fault, machine, other);
         if (!IsUnrecoverable(fault, machine) && Begin(fault, machine, other) is { } end)
@@ -227,6 +229,8 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 return machine.EndStateHang;
             case FaultKind.RejoinInterrupted when world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } joined:
                 return InterruptRejoin(world.Machine(joined.Primary), world.Machine(joined.Secondary), fault.Lasts);
+            case FaultKind.PowerLostOnBoth when world.Profile.Copies > 2 && fault.Chance < 0.1:
+                return PowerOffAll();
             case FaultKind.PowerLostOnBoth when machine.IsUp && other.IsUp:
                 power.Off(machine);
                 power.Off(other);
@@ -382,7 +386,7 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
             case FaultKind.ReplicasChanged or FaultKind.SingleCopyMoved:
                 return CopyChanges.Begin(world, fault);
             case FaultKind.SecondaryReplaced
-                when world.Profile.HasThirdNode && world.Excluded.Count == 0 && world.Arbiter.Record is { Secondary.Length: > 0 } placed:
+                when world.Profile.HasSpareNode && world.Excluded.Count == 0 && world.Arbiter.Record is { Secondary.Length: > 0 } placed:
                 return MoveAway(fault, world.Machine(placed.Secondary));
             case FaultKind.ClockJumps when machine.IsRunning:
                 machine.Process!.Time.Skew += TimeSpan.FromHours((fault.Chance * 40) - 20);
@@ -530,6 +534,14 @@ internal sealed partial class Injector(SimWorld world, IReadOnlyList<Fault> sche
                 world.Engine.After(fault.Lasts, paused.Continue);
                 break;
         }
+    }
+
+    private Action PowerOffAll()
+    {
+        Machine[] running = [.. world.Machines.Where(machine => machine.IsUp)];
+        Array.ForEach(running, power.Off);
+        world.Coverage.Count("case:all nodes lose power");
+        return () => Array.ForEach(running, one => Later(dice.Between(TimeSpan.Zero, StepTime), () => power.On(one)));
     }
 
     private Action StaleFirst(Fault fault, Machine primary, Machine secondary)

@@ -50,7 +50,7 @@ internal sealed partial class Revert
             await Task.WhenAll(stopped, StopAsync(second));
 
             // The control plane may replace a copy that stays away, or discard the writes after a checkpoint.
-            if (Record.SecondaryState != SecondaryState.InSync && Record.RollbackTerm == before.RollbackTerm && !world.Profile.HasThirdNode
+            if (Record.SecondaryState != SecondaryState.InSync && Record.RollbackTerm == before.RollbackTerm && !world.Profile.HasSpareNode
                 && !mayBecomeStale)
             {
                 world.Violated(new("9 an orderly stop of both leaves both in sync", $"{first.Node} stopped {gap} earlier: {Record}"));

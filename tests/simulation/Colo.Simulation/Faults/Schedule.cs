@@ -106,7 +106,7 @@ internal static class Schedule
             faults.Add(dice.Chance(0.35) ? fault with { After = moment, At = shortly, Nth = nth } : fault);
         }
 
-        if (nodes.Count > 2)
+        if (Profile.Of(seed).HasSpareNode)
         {
             faults.Add(new(
                 count + 1, FaultKind.SecondaryReplaced, nodes[0], dice.Between(Quiet, length),
@@ -126,7 +126,7 @@ internal static class Schedule
         Add("old copies", 0.2, FaultKind.PoolReturnsOverNewCopy, length * 0.7, (4, 25));
         Add("remounts", 0.3, FaultKind.PoolRemounted, length, (0.05, 5), onAnyNode: true);
         Add("silent disks", 0.3, FaultKind.OnlyDiskFileHangs, length, (2, 30), onAnyNode: true);
-        Add("late deletes", nodes.Count > 2 ? 0.3 : 0, FaultKind.DeleteArrivesLate, length * 0.3, (4, 8));
+        Add("late deletes", Profile.Of(seed).HasSpareNode ? 0.3 : 0, FaultKind.DeleteArrivesLate, length * 0.3, (4, 8));
         Add("late updates", 0.25, FaultKind.UpdateArrivesLate, length * 0.8, (2, 10));
         Add("failed writebacks", 0.2, FaultKind.WritebackFails, length * 0.6, (1, 8));
         Add("failed writebacks on the secondary", 0.15, FaultKind.WritebackFailsOnSecondary, length * 0.6, (1, 8));
@@ -178,6 +178,7 @@ internal static class Schedule
         double endings = seed % 1000 is (>= 145 and < 200) or (>= 260 and < 300) && Profile.Of(seed).KeepsLineage ? 1 : 0;
         Add("journals cut short", endings, FaultKind.JournalCutShort, length, (0, 0.2));
         Add("shutdowns of both", endings, FaultKind.BothShutDown, length, (0, 60), onAnyNode: true);
+        faults.AddRange(PeerSteps.Interruptions(seed, faults.Max(f => f.Number) + 1));
         return hasFronts ? faults.FindAll(fault => WithFronts.Contains(fault.Kind)) : faults;
 
         void Add(string purpose, double chance, FaultKind kind, TimeSpan latest, (double Min, double Max) seconds, bool onAnyNode = false)
@@ -218,7 +219,7 @@ internal static class Schedule
             Add(dice.Pick(NodeReverts), dice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(1)) + (dice.Chance(0.5) ? OldSnapshot : default));
         }
 
-        if (profile.HasThirdNode)
+        if (profile.HasSpareNode)
         {
             Add(FaultKind.RecordRestoredBeforeMove, dice.Between(TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(30)));
         }

@@ -77,7 +77,7 @@ internal static class SingleLoss
 
     /// <summary>The last five of every fifty seeds take turns with these faults.</summary>
     public static FaultKind? FaultWithoutOperator(long seed) =>
-        seed < FirstUnusableSeed && seed % 50 >= 45 ? WithoutOperator[seed % WithoutOperator.Length] : null;
+        !HasUnusableCopy(seed) && seed % 50 >= 45 ? WithoutOperator[Profile.WithTwoCopies(seed) % WithoutOperator.Length] : null;
 
     public static IReadOnlyList<Fault> Of(long seed)
     {
@@ -92,14 +92,14 @@ internal static class SingleLoss
             ];
         }
 
-        if (seed >= FirstUnusableSeed && seed % 5 == 0)
+        if (HasUnusableCopy(seed) && seed % 5 == 0)
         {
             TimeSpan at = Start + UpTo(Start);
             return Scripted(seed, nodes[0], nodes[1], at, downtime: UpTo(Start));
         }
 
         List<Fault> faults = [];
-        if (seed < FirstUnusableSeed)
+        if (!HasUnusableCopy(seed))
         {
             Add(dice.Pick(Losses), dice.Chance(0.8) ? TimeSpan.FromSeconds(5) : MaxOutage);
         }
@@ -112,7 +112,7 @@ internal static class SingleLoss
             {
                 Number = 2,
                 Kind = dice.Chance(0.7) ? FaultKind.ReplicaUnusable : FaultKind.PoolMissing,
-                Node = nodes.Single(n => n != loss.Node),
+                Node = OtherThan(loss.Node),
                 At = loss.At + UpTo(TimeSpan.FromMilliseconds(dice.Pick([0.1, 20, 3000]))),
                 Lasts = dice.Between(MaxOutage, LongOutage),
             });
@@ -139,7 +139,7 @@ internal static class SingleLoss
         void Add(FaultKind kind, TimeSpan longest)
         {
             // Most faults hit the copy that has every write, because the recovery depends on that one.
-            string node = faults.Count > 0 && dice.Chance(0.5) ? nodes.Single(n => n != faults[0].Node) : dice.Pick(nodes);
+            string node = faults.Count > 0 && dice.Chance(0.5) ? OtherThan(faults[0].Node) : dice.Pick(nodes);
             TimeSpan lasts = dice.Pick([UpTo(longest / 20), UpTo(longest), longest]);
             Fault fault = new(faults.Count + 1, kind, node, Start, lasts, 1.0);
             Fault? other = faults.Count == 0 ? null : dice.Pick(faults);
@@ -154,7 +154,11 @@ internal static class SingleLoss
         }
 
         TimeSpan UpTo(TimeSpan longest) => dice.Between(TimeSpan.Zero, longest);
+
+        string OtherThan(string node) => nodes.Except([node]).ToArray() is var others && others is [var only] ? only : dice.Pick(others);
     }
+
+    private static bool HasUnusableCopy(long seed) => Profile.WithTwoCopies(seed) >= FirstUnusableSeed;
 
     /// <summary>Orders of faults that a random schedule would hardly ever draw.</summary>
     private static IReadOnlyList<Fault> Scripted(long seed, string primary, string secondary, TimeSpan at, TimeSpan downtime) =>

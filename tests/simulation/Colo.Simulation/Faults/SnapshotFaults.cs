@@ -30,7 +30,7 @@ internal static class SnapshotFaults
         Users = UserKind.LocalGuests,
         KeepsLineage = true,
         CarriesCheckpoints = true,
-        HasThirdNode = false,
+        HasSpareNode = false,
         DiskBytes = 512 << 10,
     }) with
     {

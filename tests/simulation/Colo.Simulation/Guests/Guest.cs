@@ -194,7 +194,7 @@ internal sealed class Guest
     private async Task<bool> OneAsync(NbdClientDevice device, long term)
     {
         int count = dice.Chance(0.7) ? 8 : 1 + dice.Below(MaxSectors);
-        int sectors = (int)(device.LengthBytes / Medium.SectorBytes);
+        int sectors = (int)((world.Profile.HasOutages ? Faults.Outages.GuestBytes : device.LengthBytes) / Medium.SectorBytes);
         if (IsBursting)
         {
             return await WriteAsync(device, dice.Below(sectors - MaxSectors), MaxSectors, term, zeroes: false);

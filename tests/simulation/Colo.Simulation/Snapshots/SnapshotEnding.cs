@@ -8,7 +8,7 @@ using Colo.Simulation.World;
 
 namespace Colo.Simulation.Snapshots;
 
-/// <summary>The end of a seed with snapshots. Both copies must get each of them, and then a revert must survive a fault.</summary>
+/// <summary>The end of a seed with snapshots. All copies must get each of them, and then a revert must survive a fault.</summary>
 internal sealed class SnapshotEnding(SimWorld world, SimProcess watcher, TimeSpan limit)
 {
     private const string Whole = "27 no guest sees a partly reverted disk";
@@ -56,7 +56,7 @@ internal sealed class SnapshotEnding(SimWorld world, SimProcess watcher, TimeSpa
 
         IEnumerable<string> layers = world.Machines.Select(m => $"{m.Node}: {string.Join(", ", m.Agent?.Volume.Disk?.List() ?? [])}");
         world.Violated(
-            new("26 both copies get each snapshot", $"{string.Join(", ", world.Snapshots.Objects)}; {string.Join("; ", layers)}"));
+            new("26 all copies get each snapshot", $"{string.Join(", ", world.Snapshots.Objects)}; {string.Join("; ", layers)}"));
         return false;
     }
 
@@ -84,8 +84,7 @@ internal sealed class SnapshotEnding(SimWorld world, SimProcess watcher, TimeSpa
         return await Task.WhenAny(check, watcher.Time.DelayAsync(TimeSpan.FromSeconds(5))) == check && await check;
     }
 
-    private Machine[] CurrentCopies() =>
-        [.. world.Machines.Where(m => m.Node == world.Arbiter.Record?.Primary || m.Node == world.Arbiter.Record?.Secondary)];
+    private Machine[] CurrentCopies() => [.. world.Machines.Intersect(world.Copies)];
 
     /// <summary>Also checks each primary that would admit a guest now.</summary>
     private bool IsReverted(string id)
@@ -100,7 +99,8 @@ internal sealed class SnapshotEnding(SimWorld world, SimProcess watcher, TimeSpa
             }
         }
 
-        return world.Arbiter.Record is { Fill.State: FillState.Complete, SecondaryState: SecondaryState.InSync }
+        return world.Arbiter.Record is { Fill.State: FillState.Complete, SecondaryState: SecondaryState.InSync } record
+            && record.Candidates.Count == record.Secondaries.Count
             && CurrentCopies().All(machine => machine.State is { Fill: FillState.Complete } && Has(machine, wanted));
     }
 

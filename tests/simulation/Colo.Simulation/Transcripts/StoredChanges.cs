@@ -9,8 +9,10 @@ internal static class StoredChanges
     public static string Of(VolumeRecord former, VolumeRecord next, Narrator names) => Join(
         "",
         next.Term != former.Term ? $"term {next.Term}, primary {next.Primary}" : null,
-        (next.Secondary, next.SecondaryState) != (former.Secondary, former.SecondaryState)
-            ? $"secondary {next.Secondary} is {next.SecondaryState}"
+        Each(next.Secondaries.Except(former.Secondaries), copy => $"secondary {copy.Node} is {copy.State}"),
+        Each(former.Secondaries.Where(copy => copy.Node != next.Primary && !next.ReplicatesTo(copy.Node)), c => $"{c.Node} is removed"),
+        next.Secondary != former.Secondary && !next.Secondaries.Except(former.Secondaries).Any() && next.ReplicatesTo(former.Secondary)
+            ? $"{next.Secondary} comes first"
             : null,
         next.NextSecondary != former.NextSecondary && next.NextSecondary.Length > 0 ? $"the next secondary is {next.NextSecondary}" : null,
         next.Content != former.Content ? $"both copies have generation {names.NameOf(next.Content)}" : null,
@@ -43,6 +45,9 @@ internal static class StoredChanges
         EpochPhase.Committing => "epoch: the buffers must be written back",
         _ => "",
     };
+
+    private static string? Each(IEnumerable<SecondaryCopy> copies, Func<SecondaryCopy, string> words) =>
+        copies.Any() ? string.Join("; ", copies.Select(words)) : null;
 
     private static string Join(string file, params string?[] changes) =>
         changes.Any(change => change is not null) ? file + string.Join("; ", changes.OfType<string>()) : "";

@@ -49,7 +49,8 @@ internal sealed class Transcript
 
     private static Profile ProfileOf(string options) => Profile.Plain with
     {
-        HasThirdNode = options.Contains("three nodes", StringComparison.Ordinal),
+        Copies = options.Contains("three copies", StringComparison.Ordinal) ? 3 : 2,
+        HasSpareNode = options.Contains("three nodes", StringComparison.Ordinal),
         HasMoves = options.Contains("three nodes", StringComparison.Ordinal),
         HasSnapshots = options.Contains("snapshots", StringComparison.Ordinal),
         HasChecksums = options.Contains("checksums", StringComparison.Ordinal),
@@ -87,7 +88,8 @@ internal sealed class Transcript
         world.Snapshots.IsCalm = true;
         world.Guests.ToList().ForEach(guest => guest.IsPaused = true);
         world.Start();
-        await UntilAsync(() => world.Operator!.Situation == VolumeState.Protected);
+        await UntilAsync(() => world.Operator!.Situation == VolumeState.Protected
+            && world.Arbiter.Record!.Candidates.Count == world.Profile.Copies - 1);
         await SettleAsync(Quiet);
     }
 
@@ -161,7 +163,8 @@ internal sealed class Transcript
 
     private void Show(VolumeRecord record)
     {
-        narrator.Say("record", $"term {record.Term}, primary {record.Primary}, secondary {record.Secondary} is {record.SecondaryState}");
+        IEnumerable<string> secondaries = record.Secondaries.Select(copy => $"secondary {copy.Node} is {copy.State}");
+        narrator.Say("record", $"term {record.Term}, primary {record.Primary}, {string.Join(", ", secondaries)}");
 
         // The older generation gets the lower number.
         _ = narrator.NameOf(record.Content);

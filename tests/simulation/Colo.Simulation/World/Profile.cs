@@ -66,6 +66,12 @@ internal sealed record Profile
     /// <summary>Ten thousand seeds from here on have checksums, and the faults of <see cref="Faults.DamageFaults"/>.</summary>
     public const int FirstChecksumSeed = 90_000;
 
+    /// <summary>100,000 seeds from here on repeat the ranges of the first 100,000 with three copies.</summary>
+    public const int FirstThreeCopySeed = 3_000_000;
+
+    /// <summary>Three copies take no checkpoints. So the faults of <see cref="Faults.Outages"/> replace the lost buffers.</summary>
+    public const int FirstOutageSeed = FirstThreeCopySeed + FirstBufferLossSeed;
+
     public const long PacedWindowBytes = 32 << 10;
 
     public required UserKind Users { get; init; }
@@ -73,9 +79,14 @@ internal sealed record Profile
     /// <summary>The disks report each grain of zeroes as a hole, and resync and verify skip the holes of both.</summary>
     public required bool HasSparseDisks { get; init; }
 
+    /// <summary>The first and the last value of spec.replicas.</summary>
+    public int Copies { get; init; } = 2;
+
+    public bool HasOutages { get; init; }
+
     public bool HasSingleLoss { get; init; }
 
-    /// <summary>A user empties nodes. False simulates older agents, which detach a secondary to replace it.</summary>
+    /// <summary>A user empties nodes.</summary>
     public bool HasMoves { get; init; }
 
     /// <summary>Nothing fails, so the volume must stay in sync.</summary>
@@ -155,12 +166,12 @@ internal sealed record Profile
     /// <summary>Silent corruption is injected only without checkpoints, because copy-before-write would spread it.</summary>
     public bool MayRot => CheckpointInterval is null;
 
-    public required bool HasThirdNode { get; init; }
+    public required bool HasSpareNode { get; init; }
 
     /// <summary>Probability that a call is delivered twice.</summary>
     public required double RepeatsCalls { get; init; }
 
-    public IReadOnlyList<string> Nodes => HasThirdNode ? ["node-a", "node-b", "node-c"] : ["node-a", "node-b"];
+    public IReadOnlyList<string> Nodes => [.. "abcd"[..(HasSpareNode ? Copies + 1 : Copies)].Select(letter => $"node-{letter}")];
 
     /// <summary>A small volume on two nodes, with nothing special.</summary>
     public static Profile Plain => Of(1) with
@@ -170,10 +181,31 @@ internal sealed record Profile
         CheckpointInterval = null, HeartbeatTimeout = TimeSpan.FromSeconds(3), PeerTimeout = TimeSpan.FromSeconds(2),
         BufferBytes = 4 << 20, DetachesWhenFull = false, GuestPause = TimeSpan.FromMilliseconds(500), ResyncChunkBytes = 256 << 10,
         ResyncBytesPerSecond = 0, ResyncSettleBytes = 32 << 20, ServerRequests = 256, LinkRequests = 320, VerifyBytesPerSecond = 0,
-        HasThirdNode = false, RepeatsCalls = 0,
+        HasSpareNode = false, RepeatsCalls = 0,
     };
 
+    /// <summary>The seed with two copies whose ranges apply.</summary>
+    public static long WithTwoCopies(long seed) => seed - FirstThreeCopySeed is >= 0 and < 100_000 and var like ? like : seed;
+
     public static Profile Of(long seed)
+    {
+        Profile drawn = Draw(WithTwoCopies(seed));
+        if (WithTwoCopies(seed) == seed)
+        {
+            return drawn;
+        }
+
+        return (drawn.HasBuffersInPool ? Faults.Outages.Adapt(drawn) : drawn) with
+        {
+            Copies = 3,
+            IsLatestWrite = true,
+            CheckpointInterval = null,
+            KeepsLineage = true,
+            CarriesCheckpoints = true,
+        };
+    }
+
+    private static Profile Draw(long seed)
     {
         Dice dice = Dice.For(seed, "profile");
         Profile drawn = new()
@@ -203,7 +235,7 @@ internal sealed record Profile
             ResyncSettleBytes = dice.Pick<long>([32 << 20, 512 << 10, 128 << 10]),
             ServerRequests = dice.Pick([256, 256, 6]),
             LinkRequests = dice.Pick([320, 320, 5]),
-            HasThirdNode = dice.Chance(0.25),
+            HasSpareNode = dice.Chance(0.25),
             RepeatsCalls = dice.Chance(0.2) ? 0.3 : 0,
             ResyncBytesPerSecond = dice.Chance(0.5) ? 0 : 200 << 10,
             OffersDigests = Dice.For(seed, "digests").Chance(0.85),
@@ -231,20 +263,20 @@ internal sealed record Profile
 
         drawn = seed is < FirstSingleLossSeed or >= FirstLockstepSeed ? drawn : drawn with
         {
-            HasSingleLoss = true, Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasThirdNode = false,
+            HasSingleLoss = true, Users = UserKind.LocalGuests, KeepsLineage = true, CarriesCheckpoints = true, HasSpareNode = false,
             DiskBytes = 512 << 10, GuestPause = TimeSpan.FromSeconds(1),
             Grows = drawn.Grows || Faults.SingleLoss.FaultWithoutOperator(seed) == Faults.FaultKind.GrowthMissed,
         };
         drawn = seed is < FirstBufferLossSeed or >= FirstSingleLossSeed ? drawn : drawn with
         {
-            HasBuffersInPool = true, Users = UserKind.LocalGuests, IsLatestWrite = false, HasThirdNode = false, DiskBytes = 512 << 10,
+            HasBuffersInPool = true, Users = UserKind.LocalGuests, IsLatestWrite = false, HasSpareNode = false, DiskBytes = 512 << 10,
             GuestPause = TimeSpan.FromMilliseconds(500),
         };
         drawn = seed is < FirstCommitSeed or >= FirstBufferLossSeed ? drawn : drawn with { Commits = true, Users = UserKind.LocalGuests };
         drawn = (seed % 100_000) - FirstMoveSeed is < 0 or >= 10_000 ? drawn : drawn with
         {
             HasOnlyMoves = seed % 20 == 0 && drawn.Users == UserKind.LocalGuests, // The other users cause faults of their own.
-            HasMoves = true, HasThirdNode = true, KeepsLineage = true, CarriesCheckpoints = true,
+            HasMoves = true, HasSpareNode = true, KeepsLineage = true, CarriesCheckpoints = true,
             DiskBytes = Math.Min(drawn.DiskBytes, 1 << 20),
         };
         drawn = seed - FirstMigrationSeed is < 0 or >= 1000 ? drawn : drawn with

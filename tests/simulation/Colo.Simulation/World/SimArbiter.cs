@@ -106,8 +106,8 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
     /// <param name="isUninformed">The writer is a control plane that has never seen <see cref="Record"/>.</param>
     private void Set(VolumeRecord next, string by, bool isUninformed)
     {
-        trace.Log(
-            $"record {next.Revision}: term {next.Term} primary {next.Primary} secondary {next.Secondary} {next.SecondaryState} by {by}");
+        string secondaries = string.Join(", ", next.Secondaries.Select(copy => $"{copy.Node} {copy.State}"));
+        trace.Log($"record {next.Revision}: term {next.Term} primary {next.Primary} secondary {secondaries} by {by}");
         bool trustsSwap = isUninformed && swapped is not null;
         if (trustsSwap && (next.Term, next.Primary) == (swapped!.Term, swapped.Primary))
         {

@@ -57,6 +57,7 @@ internal sealed class SimWorld : IDisposable
             Spec = new ReplicatedVolumeSpec
             {
                 Size = new ByteQuantity(Profile.FirstBytes),
+                Replicas = Profile.Copies,
                 Buffer = new BufferSpec
                 {
                     SizeLimit = new ByteQuantity(Profile.BufferBytes),
@@ -130,7 +131,7 @@ internal sealed class SimWorld : IDisposable
     public HashSet<string> Excluded { get; } = new(StringComparer.Ordinal);
 
     /// <summary>The operator's facts about the nodes. Null if it knows only their names.</summary>
-    public IReadOnlyList<NodeFacts>? Candidates => !Profile.HasThirdNode ? null :
+    public IReadOnlyList<NodeFacts>? Candidates => Machines.Count == 2 ? null :
     [
         .. Machines.Select(m => new NodeFacts(m.Node)
         {
@@ -139,6 +140,10 @@ internal sealed class SimWorld : IDisposable
             Pools = new Dictionary<string, PoolFacts> { ["default"] = new(1L << 40) },
         }),
     ];
+
+    /// <summary>The machines that the record names, the primary first.</summary>
+    public Machine[] Copies =>
+        Arbiter.Record is { } record ? [Machine(record.Primary), .. record.Secondaries.Select(copy => Machine(copy.Node))] : [];
 
     /// <summary>The other node in the record, or any other node if there is no record.</summary>
     public Machine PeerOf(Machine machine) =>
@@ -306,30 +311,20 @@ internal sealed class SimWorld : IDisposable
         }
     }
 
-    /// <summary>The record names another secondary as InSync. It must have every acknowledged write, unless it has just failed.</summary>
-    public void Swapped(VolumeRecord record)
-    {
-        Machine next = Machine(record.Secondary);
-        if (next is { Lineage: null, IsRunning: true } && next.Attaches == 0)
-        {
-            Violated(new("9 the replicas are equal", $"{next.Node} has no copy, and the record says InSync"));
-        }
-        else if (!next.HasLostWrites && !Machine(record.Primary).HasLostWrites && next.Agent?.Volume.Secondary is { IsConnected: true })
-        {
-            Synced(record);
-        }
-    }
-
     public void Dispose()
     {
         assertions.Dispose();
         Trace.Dispose();
     }
 
-    /// <summary>Called when the record becomes InSync. Checks that both copies are equal.</summary>
-    private void Synced(Contracts.VolumeRecord record)
+    /// <summary>Called when the record calls a copy InSync. Checks that it equals the primary.</summary>
+    private void Synced(VolumeRecord record, string node)
     {
-        (Machine primary, Machine secondary) = (Machine(record.Primary), Machine(record.Secondary));
+        (Machine primary, Machine secondary) = (Machine(record.Primary), Machine(node));
+        if (secondary is { Lineage: null, IsRunning: true, Attaches: 0 })
+        {
+            Violated(new("9 the replicas are equal", $"{node} has no copy, and the record says InSync"));
+        }
 
         // The secondary may lose its cache while the primary's request is on its way. That equals a loss just after the change.
         secondary.HasLostWrites &= secondary.Agent?.Volume.Secondary is not { IsConnected: true };
