@@ -186,7 +186,7 @@ internal sealed class SimAgent
                 await Volume.AttachAsync(attach.Volume.Term, PrepareParser.ParsePeer(attach.Peer), attach.Resync, attach.Wait, token);
                 return Volume.Status();
             case DetachSecondaryRequest detach:
-                await Volume.DetachAsync(detach.Volume.Term, token);
+                await Volume.DetachAsync(detach.Volume.Term, detach.Node, token);
                 return Volume.Status();
             case ReleaseRequest release:
                 await Volume.ReleaseAsync(release.Volume.Term, token);

@@ -23,7 +23,8 @@ internal sealed class AncestryChecks(SimWorld world)
 
     /// <summary>Called when a primary announces an attach, before it copies anything.</summary>
     /// <param name="asked">Full if the lineages are not compared.</param>
-    public void Begins(Machine primary, Machine secondary, LineageAnnouncement announcement, AttachMode asked)
+    /// <param name="isRenamed">The attach has drawn the generation at which the resync starts. It claims no ancestor then.</param>
+    public void Begins(Machine primary, Machine secondary, LineageAnnouncement announcement, AttachMode asked, bool isRenamed)
     {
         if (primary is not { Medium: { } source, Lineage: { } files } || secondary.Medium is not { } target)
         {
@@ -45,11 +46,10 @@ internal sealed class AncestryChecks(SimWorld world)
             target.Generations.UnionWith(source.Generations);
         }
 
-        if (isFull)
+        if (isFull || isRenamed)
         {
             // Even an incomplete copy descends from its source.
             target.Generations.UnionWith([from, .. source.Generations]);
-            return;
         }
 
         if (!target.Generations.Contains(from) || !source.Generations.Contains(from))

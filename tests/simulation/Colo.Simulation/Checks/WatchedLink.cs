@@ -11,6 +11,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     /// <summary>A secondary without a lineage gets a full copy, whatever it holds.</summary>
     private bool hasLineage;
     private LineageReport? report;
+    private GenerationId[] generationsAtReport = [];
     private bool hasBegun;
     private bool isFurther;
     private long writesAtSyncPoint;
@@ -18,6 +19,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
         isFurther |= !hasBegun && parts.Machine.Agent?.Volume.Primary?.Replica.ServeState == ServeState.Replicating;
+        generationsAtReport = [.. parts.Machine.Medium?.Generations ?? []];
         parts.Machine.BeforeLineageRead?.Invoke();
         report = parts.Profile.KeepsLineage ? await base.ReadLineageAsync(token) : null;
         if (report is null && parts.Profile.KeepsLineage)
@@ -155,7 +157,8 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         hasBegun = true;
         parts.World.Verifies.Heal(parts.World.Machine(PeerNode));
         parts.World.Ancestry.Begins(
-            parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full);
+            parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full,
+            isRenamed: !announcement.IsEqual && !generationsAtReport.Contains(announcement.From));
         if (announcement.IsEqual)
         {
             parts.World.Forced.Rejoins(PeerNode);
