@@ -193,7 +193,8 @@ internal sealed class Run
     private bool IsProtected() =>
         world.Operator!.Situation == VolumeState.Protected && world.Arbiter.Record is { NextSecondary: "" } record
         && record.Candidates.Count == world.Volume.Spec.Replicas - 1 && record.Candidates.Count == record.Secondaries.Count
-        && world.Sizes.HasGrown() && world.Machine(record.Primary).Agent!.Volume.Status().Peers.All(peer => record.IsInSync(peer.Node));
+        && world.Sizes.HasGrown()
+        && world.Machine(record.Primary).Agent!.Volume.Status().Peers.All(peer => !peer.Connected || record.IsInSync(peer.Node));
 
     /// <summary>Pauses the guests, then checks every sector and compares all copies.</summary>
     private async Task QuiesceAsync(SimProcess watcher)

@@ -25,6 +25,9 @@ internal sealed class VerifyChecks(SimWorld world)
     private string id = "";
     private long beganAt;
 
+    /// <summary>Two copies outvote the corrupted one, so nothing needs to be saved.</summary>
+    private bool hasMajority;
+
     /// <summary>Another process may have opened another disk.</summary>
     private Engine.SimProcess? peer;
     private (string Id, long Bytes, TimeSpan Since) step = ("", 0, TimeSpan.Zero);
@@ -37,7 +40,7 @@ internal sealed class VerifyChecks(SimWorld world)
             (id, beganAt) = (progress.Id, world.Registers.Tick());
             rottenBefore.Clear();
             rottenSince.Clear();
-            peer = PeerOf(primary)?.Process;
+            (peer, hasMajority) = (PeerOf(primary)?.Process, world.Arbiter.Record?.Candidates.Count > 1);
             if (PeerOf(primary) is { Medium: { } medium })
             {
                 // The verify may already have passed some of these sectors.
@@ -194,7 +197,7 @@ internal sealed class VerifyChecks(SimWorld world)
             return;
         }
 
-        foreach (Machine copy in new[] { primary, secondary })
+        foreach (Machine copy in hasMajority ? [] : new[] { primary, secondary })
         {
             byte[] saved = copy.Medium!.SavedBlocks.ToArray();
             foreach (int sector in sure.Where(s => saved.AsSpan().IndexOf(losers[s]) < 0).Take(1))

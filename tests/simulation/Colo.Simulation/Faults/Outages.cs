@@ -20,6 +20,9 @@ internal sealed class Outages(SimWorld world, SimProcess user, Func<bool> isProt
         FaultKind.NodeCutOff, FaultKind.PeersCut, FaultKind.ConnectionsBroken, FaultKind.FailoverAsked, FaultKind.SwitchoverAsked,
     ];
 
+    /// <summary>A primary that returns from these may have lost its absences. That counts only if no failover follows.</summary>
+    private static readonly FaultKind[] Forgetting = [FaultKind.AgentRestarted, FaultKind.PowerLost, FaultKind.PoolRemounted];
+
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(180);
 
     private readonly Dice dice = world.NewDice("outages");
@@ -38,7 +41,7 @@ internal sealed class Outages(SimWorld world, SimProcess user, Func<bool> isProt
     /// <summary>Called for each range that a resync copies or compares.</summary>
     public static void Resyncs(SimWorld world, string primary, string peer, long endBytes)
     {
-        if (world.Profile.HasOutages && endBytes > GuestBytes && world.Coverage.Counts.ContainsKey("case:an outage"))
+        if (world.Profile.HasOutages && endBytes > GuestBytes && world.Arbiter.Record!.Term != world.TermOfWholeResyncs)
         {
             world.Violated(new("36 a returning copy gets only what it has missed", $"{primary} resyncs the whole disk of {peer}"));
         }
@@ -52,7 +55,8 @@ internal sealed class Outages(SimWorld world, SimProcess user, Func<bool> isProt
             await user.Time.DelayAsync(dice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(dice.Pick([1, 25]))));
             TimeSpan lasts = dice.Between(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(dice.Pick([1, 10, 40])));
             Fault fault = new(number, dice.Pick(Kinds), dice.Pick(world.Profile.Nodes), TimeSpan.FromMilliseconds(dice.Below(20)), lasts, 1);
-            world.Coverage.Count("case:an outage");
+            bool forgets = fault.Node == world.Arbiter.Record!.Primary && Forgetting.Contains(fault.Kind);
+            world.TermOfWholeResyncs = forgets ? world.Arbiter.Record.Term : 0;
             world.Guests.Single(guest => guest.Node == world.Arbiter.Record!.Primary).WriteBurst();
             new Injector(world, [fault]).Begin();
             await user.Time.DelayAsync(lasts + (2 * SimNetwork.PeerSilence));

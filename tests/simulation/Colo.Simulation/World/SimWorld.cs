@@ -127,6 +127,9 @@ internal sealed class SimWorld : IDisposable
 
     public Dice CallDice { get; }
 
+    /// <summary>In this term, <see cref="Faults.Outages"/> allows a resync of the whole disk.</summary>
+    public long TermOfWholeResyncs { get; set; } = 1;
+
     /// <summary>Nodes that are excluded from placement.</summary>
     public HashSet<string> Excluded { get; } = new(StringComparer.Ordinal);
 
