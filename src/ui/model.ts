@@ -24,8 +24,6 @@ export interface Workload {
     warnings: string[];
     /** Why reads of a volume fail. */
     damage?: string;
-    /** Why a Protected volume has fewer copies in sync than it wants. */
-    missingCopy?: string;
     next: string;
     actions: Action[];
 }

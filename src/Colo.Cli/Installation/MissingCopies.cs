@@ -10,7 +10,9 @@ internal static class MissingCopies
         ? status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.FullyReplicated, Status: "False" })?.Message
         : null;
 
-    /// <summary>The phase, and the reason why the volume is not as specified.</summary>
-    public static string Describe(ReplicatedVolumeStatus status) =>
-        In(status) is { } missing ? $"{status.Phase}, but a copy is missing: {missing}" : $"{status.Phase}: {status.Message}";
+    public static string Describe(ReplicatedVolumeStatus status) => $"{PhaseOf(status)}: {ReasonOf(status)}";
+
+    public static string PhaseOf(ReplicatedVolumeStatus status) => $"{status.Phase}{(In(status) is null ? "" : ", but a copy is missing")}";
+
+    public static string ReasonOf(ReplicatedVolumeStatus status) => In(status) ?? status.Message;
 }

@@ -73,7 +73,7 @@ internal sealed class ShutdownProgress(ClusterConnection cluster, SiteClient sit
         ListedVolume[] behind = [.. (volumes ?? []).Where(IsBehind)];
         foreach (ListedVolume volume in behind)
         {
-            string reason = MissingCopies.In(volume.Status) ?? volume.Status.Message;
+            string reason = MissingCopies.ReasonOf(volume.Status);
             Console.WriteLine($"The volume {volume.Namespace}/{volume.Name} is not in sync: {Printable.Of(reason)}");
         }
 

@@ -39,14 +39,14 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         }
 
         return new(
-            volume.Metadata, @namespace, name, vm, phase, notice is null ? status.Message : $"{notice} {status.Message}",
+            volume.Metadata, @namespace, name, vm, phase, $"{notice} {MissingCopies.ReasonOf(status)}".TrimStart(),
             [.. status.Conditions.Where(c => IsRisk(c) || c == StandbyNotice.SupersededIn(status)).Select(c => c.Message)],
             (status.Size ?? volume.Spec.Size).Bytes, volume.Spec.StoragePool, CopiesOf(status),
             status.Resync is { } resync ? new(resync.Percent, resync.BytesRemaining.Bytes, resync.EstimatedFinish) : null,
             ActionView.CommandOf(complete(["status", name], @namespace)), actions)
         {
             Damage = DataDamage.FailsReads(status) ? DataDamage.In(status)!.Message : null,
-            MissingCopy = MissingCopies.In(status),
+            LacksCopy = MissingCopies.In(status) is not null,
             IsCatchingUp = notice is not null && phase == VolumePhase.Provisioning && status.Fill is { Step: not FillStep.Failed }
                 && (status.SecondaryState == SecondaryState.InSync || volume.Spec.Replicas == 1),
         };

@@ -36,8 +36,9 @@ internal sealed record VolumeView(
     /// <summary>The message of the condition DataDamaged, if reads fail.</summary>
     public string? Damage { get; init; }
 
-    /// <summary>Why a volume that can fail over has fewer copies in sync than it wants.</summary>
-    public string? MissingCopy { get; init; }
+    /// <summary>It can fail over, but has fewer copies in sync than it wants.</summary>
+    [JsonIgnore]
+    public bool LacksCopy { get; init; }
 
     /// <summary>A Standby applies a backup to it, which is routine.</summary>
     [JsonIgnore]
@@ -45,7 +46,7 @@ internal sealed record VolumeView(
 
     public Severity Severity => Damage is not null && Phase != VolumePhase.Deleting ? Severity.Bad
         : IsCatchingUp ? Severity.Idle
-        : MissingCopy is not null && Phase == VolumePhase.Protected ? Severity.Reduced
+        : LacksCopy && Phase == VolumePhase.Protected ? Severity.Reduced
         : Severities.Of(Phase);
 }
 

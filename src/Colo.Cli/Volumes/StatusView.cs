@@ -125,9 +125,8 @@ public static class StatusView
         Grid grid = Pairs();
         Pair(grid, "Name", $"{volume.Metadata.Namespace}/{volume.Metadata.Name}");
         Pair(grid, "UID", volume.DataUid);
-        Pair(grid, "Phase", status.Phase.ToString(), PhaseStyle(status.Phase, status));
-        Pair(grid, "Reason", status.Message);
-        Pair(grid, "Missing copy", MissingCopies.In(status), new(Color.Yellow));
+        Pair(grid, "Phase", MissingCopies.PhaseOf(status), PhaseStyle(status.Phase, status));
+        Pair(grid, "Reason", MissingCopies.ReasonOf(status));
         Pair(grid, "Standby", StandbyNotice.Of(volume.Metadata));
         Pair(grid, "Superseded", StandbyNotice.SupersededIn(status)?.Message, new(Color.Red));
         Pair(grid, "Warning", ControlPlaneWarning(status), new(Color.Yellow));

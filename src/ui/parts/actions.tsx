@@ -38,7 +38,7 @@ export function Heading({ workload, kind }: { workload: Workload; kind: string }
                 ))}
             </div>
             <div class="state">
-                {[workload.message, workload.missingCopy ?? "", ...workload.warnings].filter(Boolean).map((text) => (
+                {[workload.message, ...workload.warnings].filter(Boolean).map((text) => (
                     <p key={text}>
                         <Message text={text} />
                     </p>

@@ -92,7 +92,7 @@ function namesOf(volumes: number, vms: number): string {
 function problemOf(kind: "volumes" | "vms", workload: Workload): Problem {
     const { id, namespace, name, next } = workload;
     const badge = stateOf(workload);
-    const message = (badge === "Damaged" && workload.damage) || workload.missingCopy || workload.message;
+    const message = (badge === "Damaged" && workload.damage) || workload.message;
     return { link: linkTo(kind, id), name: `${namespace}/${name}`, badge, tone: toneOf(workload), message, next };
 }
 

@@ -26,7 +26,7 @@ public sealed class LocalThreeCopiesTests
         await local.WriteAsync(8, "1M", "1M");
         await Eventually.TrueAsync(async () => await local.StatusAsync("copiesInSync") == "2", "the status counts two copies");
         await local.WaitAsync("--for", "Protected");
-        (await local.LocalAsync("status", "disk")).EnsureSuccess().ShouldMatch("Missing copy:.*node-a");
+        (await local.LocalAsync("status", "disk")).EnsureSuccess().ShouldMatch("Protected, but a copy is missing *\n *Reason:.*node-a");
         ToolResult waited = await local.LocalAsync("wait", "--timeout", "1s");
         waited.ExitCode.ShouldBe(ExitCode.TimedOut);
         waited.Error.ShouldContain("Protected, but a copy is missing");
