@@ -31,7 +31,6 @@ public sealed record ReplicaSettings
     /// <summary>Null if an older operator has sent the settings.</summary>
     public VolumeMode? Mode { get; init; }
 
-    /// <summary>1, or 2 for several copies. The record says how many there are. The previous release rejects a higher number.</summary>
     public int Replicas { get; init; } = 2;
 
     public bool? ReadOnly { get; init; }
@@ -59,8 +58,7 @@ public sealed record ReplicaSettings
 
     /// <summary>A value outside its limits becomes the nearest allowed one, because an invalid spec must not block a failover.</summary>
     public static ReplicaSettings Of(ReplicatedVolumeSpec spec) =>
-        BySpec.GetValue(spec, static key =>
-            Read(Write(Sections, key with { Replicas = Math.Min(key.Replicas, 2) }).ToJsonString(), errors: []));
+        BySpec.GetValue(spec, static key => Read(Write(Sections, key).ToJsonString(), errors: []));
 
     /// <exception cref="JsonException">The text is malformed, or a value is not allowed. The message names the field.</exception>
     public static ReplicaSettings Parse(string json)

@@ -34,7 +34,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
             {
                 VolumeAction.CreateRecord create => await CreateAsync(create.Record, seen, token),
                 VolumeAction.ReplaceRecord replace => await ReplaceAsync(replace, seen, token),
-                VolumeAction.PreparePrimary prepare => await PreparePrimaryAsync(prepare, token),
+                VolumeAction.PreparePrimary prepare => await PreparePrimaryAsync(prepare, seen, token),
                 VolumeAction.PrepareSecondary prepare => await PrepareSecondaryAsync(prepare, seen, token),
                 VolumeAction.StartSecondary start => await StartSecondaryAsync(start, token),
                 VolumeAction.StartPrimary start => await StartPrimaryAsync(start, seen, token),
@@ -45,14 +45,15 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
                 // Prepare with the current term only updates the settings and the size of an open replica.
                 VolumeAction.ApplySettings(var node, var term) => await DoneAsync(
-                    Client(node).PrepareAsync(NewPrepare(term, Role.Primary), Options(token)), $"{node} applied the changed spec"),
+                    Client(node).PrepareAsync(NewPrepare(node, seen, term, Role.Primary), Options(token)),
+                    $"{node} applied the changed spec"),
                 VolumeAction.Grow(var node, var term, var role) => await DoneAsync(
-                    Client(node).PrepareAsync(NewPrepare(term, role), Options(token)), $"the disk on {node} has grown"),
+                    Client(node).PrepareAsync(NewPrepare(node, seen, term, role), Options(token)), $"the disk on {node} has grown"),
                 VolumeAction.UpdatePeer update => await UpdatePeerAsync(update, seen, token),
 
                 // AsStored ignores the role, but it must be valid.
                 VolumeAction.FindReplica(var node, var term) => await DoneAsync(
-                    Client(node).PrepareAsync(NewPrepare(term, Role.Secondary, CreatePolicy.AsStored), BriefOptions(token)),
+                    Client(node).PrepareAsync(NewPrepare(node, seen, term, Role.Secondary, CreatePolicy.AsStored), BriefOptions(token)),
                     $"{node} found its replica"),
                 VolumeAction.Checkpoint checkpoint => await CheckpointAsync(checkpoint, token),
                 VolumeAction.Verify verify => await VerifyAsync(verify, seen, token),
@@ -118,9 +119,10 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         return record;
     }
 
-    private async Task<ActionOutcome> PreparePrimaryAsync(VolumeAction.PreparePrimary action, CancellationToken token)
+    private async Task<ActionOutcome> PreparePrimaryAsync(
+        VolumeAction.PreparePrimary action, VolumeObservation seen, CancellationToken token)
     {
-        PrepareRequest request = NewPrepare(action.Term, Role.Primary, PolicyOf(action.MustExist));
+        PrepareRequest request = NewPrepare(action.Node, seen, action.Term, Role.Primary, PolicyOf(action.MustExist));
         request.RecoveryPoint = action.RecoveryPoint ?? request.RecoveryPoint;
         PrepareReply reply = await Client(action.Node).PrepareAsync(request, Options(token));
         return ActionOutcome.Success($"{action.Node} opened as primary of term {action.Term}{(reply.Created ? ", new" : "")}");
@@ -129,7 +131,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> PrepareSecondaryAsync(
         VolumeAction.PrepareSecondary action, VolumeObservation seen, CancellationToken token)
     {
-        PrepareRequest request = NewPrepare(action.Term, Role.Secondary, PolicyOf(action.MustExist));
+        PrepareRequest request = NewPrepare(action.Node, seen, action.Term, Role.Secondary, PolicyOf(action.MustExist));
 
         // An existing copy is also opened to take over from a dead primary.
         bool isPrimaryAway = action.MustExist && !seen.Replicas.Any(r => r.Node == action.PrimaryNode && r.Answers);
@@ -166,7 +168,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private async Task<ActionOutcome> UpdatePeerAsync(VolumeAction.UpdatePeer action, VolumeObservation seen, CancellationToken token)
     {
-        PrepareRequest request = NewPrepare(action.Term, Role.Primary);
+        PrepareRequest request = NewPrepare(action.Node, seen, action.Term, Role.Primary);
         request.Peer = await PeerAsync(action.SecondaryNode, seen, token);
         await Client(action.Node).PrepareAsync(request, BriefOptions(token));
         return ActionOutcome.Success($"{action.Node} has the new address of {action.SecondaryNode}");
@@ -184,7 +186,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
     private async Task<ActionOutcome> VerifyAsync(VolumeAction.Verify action, VolumeObservation seen, CancellationToken token)
     {
         VerifyRequest request = new() { Volume = Ref(action.Term), Id = action.Id, MaxBytesPerSecond = Spec.Verify.MaxBytesPerSecond };
-        request.First.AddRange(seen.SecondaryReports.Prepend(seen.StatusOf(action.Node)).SelectMany(copy => copy?.Checksums?.Damaged ?? []));
+        request.First.AddRange(seen.SecondaryReports.Prepend(seen.StatusOf(action.Node))
+            .SelectMany(copy => copy?.Checksums?.Damaged ?? []));
         await Client(action.Node).VerifyAsync(request, Options(token));
         return ActionOutcome.Success(
             VerifyId.ChoiceOf(action.Id) is null ? $"{action.Node} verifies the volume" : $"{action.Node} applies the choice");
@@ -320,7 +323,8 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
 
     private static CreatePolicy PolicyOf(bool mustExist) => mustExist ? CreatePolicy.MustExist : CreatePolicy.Unspecified;
 
-    private PrepareRequest NewPrepare(long term, Role role, CreatePolicy create = CreatePolicy.MustExist) => new()
+    private PrepareRequest NewPrepare(
+        string node, VolumeObservation seen, long term, Role role, CreatePolicy create = CreatePolicy.MustExist) => new()
     {
         Create = create,
         Volume = Ref(term),
@@ -334,7 +338,7 @@ public sealed class ActionExecutor(string uid, ReplicatedVolume volume, Reconcil
         GuestTcp = options.GuestTcp,
         WithoutCheckpoints = Spec.EffectiveCheckpointInterval is null,
         ReadOnlyVmDisk = Spec.Mode != VolumeMode.Colo,
-        Settings = ReplicaSettings.Of(Spec).Json,
+        Settings = Maintenance.SettingsFor(Spec, seen.Replicas.Any(copy => copy.Node == node && copy.IsAgentOutdated)).Json,
     };
 
     private async Task<Peer> PeerAsync(string node, VolumeObservation seen, CancellationToken token)

@@ -84,7 +84,7 @@ internal static class ActionRules
                 break;
             case VolumeAction.StartPrimary or VolumeAction.AttachSecondary:
                 string peer = (call as VolumeAction.StartPrimary)?.SecondaryNode ?? ((VolumeAction.AttachSecondary)call).SecondaryNode;
-                bool mayBeFurther = record.SecondaryState == SecondaryState.InSync && record.ReplicatesTo(peer);
+                bool mayBeFurther = record.Candidates.Count > 0 && record.ReplicatesTo(peer);
                 Assert(peer == record.Secondary || mayBeFurther, "a primary attaches only a recorded secondary, and the first one first");
                 Assert(!mayBeFurther || record.IsInSync(peer) || !isOutdated, "an outdated agent gets no further peer");
                 break;
@@ -92,7 +92,7 @@ internal static class ActionRules
                 Assert(detach.SecondaryNode.Length == 0 || !isOutdated, "an outdated agent cannot detach one secondary of several");
                 break;
             case VolumeAction.HoldWrites:
-                Assert(record.SecondaryState == SecondaryState.InSync, "a primary stops serving only for a secondary in sync");
+                Assert(record.Candidates.Count > 0, "a primary stops serving only for a secondary in sync");
                 Assert(
                     earlier.Any(action => action is VolumeAction.CheckCandidate check && record.IsInSync(check.Node)),
                     "a primary stops serving only after its successor has proved that it can serve");

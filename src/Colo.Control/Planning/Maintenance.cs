@@ -26,8 +26,12 @@ internal static class Maintenance
             && (primary.PeerNode == secondary.Node || primary.PeerOf(secondary.Node) is not { Connected: true });
     }
 
+    /// <summary>An outdated agent rejects settings with three copies.</summary>
+    public static ReplicaSettings SettingsFor(ReplicatedVolumeSpec spec, bool isAgentOutdated) =>
+        ReplicaSettings.Of(isAgentOutdated && spec.Replicas > 2 ? spec with { Replicas = 2 } : spec);
+
     public static bool HasOutdatedSettings(ReplicatedVolumeSpec spec, ObservedReplica secondary) =>
-        secondary.SettingsHash is { } hash && hash != ReplicaSettings.Of(spec).Hash;
+        secondary.SettingsHash is { } hash && hash != SettingsFor(spec, secondary.IsAgentOutdated).Hash;
 
     /// <summary>The first release stored records without an ID. Its primary serves, so a guest may have written.</summary>
     private static bool LacksId(VolumeRecord record, ObservedReplica primary) =>
@@ -38,6 +42,7 @@ internal static class Maintenance
     {
         bool isSettled = primary.State is ReplicaState.Prepared or ReplicaState.Syncing or ReplicaState.Running or ReplicaState.Degraded;
         return primary.IsPrimaryOf(record.Term) && primary.IsAvailable && isSettled && primary.SettingsHash is { } hash
-            && (hash != ReplicaSettings.Of(spec).Hash || primary.KeepsCheckpoint == (spec.EffectiveCheckpointInterval is null));
+            && (hash != SettingsFor(spec, primary.IsAgentOutdated).Hash
+                || primary.KeepsCheckpoint == (spec.EffectiveCheckpointInterval is null));
     }
 }

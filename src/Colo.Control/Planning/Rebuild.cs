@@ -61,7 +61,10 @@ internal static class Rebuild
     public static bool Descends(ObservedReplica primary, ObservedReplica secondary)
     {
         string? latest = secondary.Content.Length > 0 ? secondary.Content : secondary.FormerContents.FirstOrDefault();
-        bool wasReverted = primary.FormerPeers.Any(peer => peer.Node == secondary.Node && peer.SyncPoint < secondary.ContentSyncPoint);
+
+        // A copy can rejoin as a further peer without the other secondary learning of it. Its later sync points are no loss.
+        bool wasReverted = primary.FormerPeers.Any(peer => peer.Node == secondary.Node && peer.SyncPoint < secondary.ContentSyncPoint
+            && (peer.Content == secondary.Content || !secondary.FormerContents.Contains(peer.Content)));
         return !wasReverted
             && (latest is null || primary.Content.Length == 0 || primary.FormerContents.Prepend(primary.Content).Contains(latest));
     }

@@ -27,8 +27,9 @@ internal static class RecordRecovery
     public static bool Overrules(VolumeRecord? known, VolumeRecord stored) =>
         known?.Revision > stored.Revision || (known is { Revision: > 0 } && known.Revision == stored.Revision && IsEdited(known, stored));
 
-    private static bool IsEdited(VolumeRecord known, VolumeRecord stored) =>
-        stored != (stored.SecondaryState == SecondaryState.InSync ? known : known with { SecondaryState = stored.SecondaryState });
+    private static bool IsEdited(VolumeRecord known, VolumeRecord stored) => stored != known
+        && (stored.Candidates.Any(node => !known.IsInSync(node)) || stored != known.WithSecondaries(stored.Secondaries)
+            || !known.PrimaryMayChangeTo(stored));
 
     /// <summary>Null: the record can be used, or the volume is new.</summary>
     public static string? ReasonFor(VolumeInput input)
@@ -45,7 +46,7 @@ internal static class RecordRecovery
         long newest = NewestRevision(input);
         return record.Revision < newest
             ? $"an old copy of the record was restored: it has revision {record.Revision}, and revision {newest} was seen"
-            : Overrules(input.NewestRecord, record) || HasSwappedRoles(input, record) ? "the record was edited"
+            : Overrules(input.NewestRecord, record) || SwappedPrimary(input, record) is not null ? "the record was edited"
             : OfOtherRecord(record, replicas) is { } replica ? $"the replica on {replica.Node} belongs to a different record"
 
             // The former primary raises the revision of a restored record, so only the term still shows the restore.
@@ -83,8 +84,7 @@ internal static class RecordRecovery
             term += silent.Length > 0 ? UnseenTerms : 0;
             string former = FormerSecondary(input, chosen, replicas);
             VolumePlan rebuild = Write(
-                input, Rebuilt(input, chosen, term + 1, former, former.Length > 0 ? SecondaryState.Stale : SecondaryState.None), reason,
-                isForced: true);
+                input, Rebuilt(input, chosen, term + 1, former, SecondaryState.Stale), reason, isForced: true);
             RecoveryPoint point = Takeover.PointFor(chosen, requested);
             VolumeAction serve = chosen.Role == Role.Secondary
                 ? new VolumeAction.Promote(chosen.Node, term + 1, point)
@@ -97,16 +97,17 @@ internal static class RecordRecovery
             return WaitForCopies(input, reason, input.UnconfirmedNodes, replicas);
         }
 
-        if (input.KnownRecord is { } edited && edited.Term == term && HasSwappedRoles(input, edited))
+        if (input.KnownRecord is { } edited && edited.Term == term && SwappedPrimary(input, edited) is { } actual)
         {
-            SecondaryState proven = secondary is null ? SecondaryState.Stale : SecondaryState.InSync;
-            return Write(input, edited with { Primary = edited.Secondary, Secondary = edited.Primary, SecondaryState = proven }, reason);
+            SecondaryCopy former = new(edited.Primary, secondary?.Node == edited.Primary ? SecondaryState.InSync : SecondaryState.Stale);
+            IEnumerable<SecondaryCopy> others = edited.WithoutCandidates().Secondaries.Where(copy => copy.Node != actual);
+            return Write(input, edited.WithSecondaries([former, .. others]) with { Primary = actual }, reason);
         }
 
         if (input.NewestRecord is { } known && IsNewest(input, known) && replicas.All(r => r.Term <= known.Term)
             && OfOtherRecord(known, replicas) is null)
         {
-            return Write(input, WithStoredLossOfSync(known, input.Record), reason);
+            return Write(input, WithKnownLossOfSync(input, known), reason);
         }
 
         if (primaries.Length == 0 && ReleasedPrimary(input, term) is { } released && silent.All(node => node == released))
@@ -118,8 +119,9 @@ internal static class RecordRecovery
             };
         }
 
-        // Only the secondary of a record can have become primary since. If it is attached and in sync, no unreachable node has newer data.
-        bool isNewestKnown = secondary is not null || (primaries is [var alone] && HasNewestCopy(input, alone));
+        // Only a secondary in sync can have become primary since. If each one is accounted for, no unreachable node has newer data.
+        bool isNewestKnown = primaries is [var alone] && (secondary is not null || HasNewestCopy(input, alone))
+            && !silent.Any(node => MayHaveBeenFurtherCandidate(input, alone, node));
         if (silent.Length > 0 && !isNewestKnown && (replicas.Length > 0 || input.Nodes.Any(n => !n.Answers)))
         {
             return WaitForCopies(input, reason, silent, replicas);
@@ -181,8 +183,7 @@ internal static class RecordRecovery
         }
 
         string other = secondary?.Node ?? FormerSecondary(input, primary, replicas);
-        SecondaryState state =
-            secondary is not null ? SecondaryState.InSync : other.Length > 0 ? SecondaryState.Stale : SecondaryState.None;
+        SecondaryState state = secondary is not null ? SecondaryState.InSync : SecondaryState.Stale;
         return Write(input, Rebuilt(input, primary, term, other, state) with { Content = ContentFor(input, primary, secondary) }, reason);
     }
 
@@ -233,21 +234,41 @@ internal static class RecordRecovery
     private static ObservedReplica? OfOtherRecord(VolumeRecord record, ObservedReplica[] replicas) =>
         Newest(replicas) is { } newest && ReportTrust.IsOfOtherRecord(newest, record) ? newest : null;
 
-    /// <summary>The primary may have brought a restored record to the known revision, by recording Stale after its last report.</summary>
-    private static VolumeRecord WithStoredLossOfSync(VolumeRecord known, VolumeRecord? stored) =>
-        known.SecondaryState == SecondaryState.InSync && stored is { SecondaryState: SecondaryState.Stale or SecondaryState.Syncing }
-        && (stored.Term, stored.Revision) == (known.Term, known.Revision)
-            ? known with { SecondaryState = SecondaryState.Stale }
-            : known;
+    /// <summary>
+    /// The primary may have brought a restored record to the known revision, by recording Stale after its last report. An edit keeps the
+    /// revision, so the primary may also have read that a further secondary is Stale, and serve without it.
+    /// </summary>
+    private static VolumeRecord WithKnownLossOfSync(VolumeInput input, VolumeRecord known)
+    {
+        VolumeRecord? stored = (input.Record?.Term, input.Record?.Revision) == (known.Term, known.Revision) ? input.Record : null;
+        ObservedReplica primary = input.Observed(known.Primary);
+        bool HasLeft(string node) => stored?.StateOf(node) is SecondaryState.Stale or SecondaryState.Syncing
+            || (known.Candidates.Count > 1 && ServesWithout(primary, node));
+        return known.Candidates.Where(HasLeft).Aggregate(known, (record, node) => record.WithState(node, SecondaryState.Stale));
+    }
 
-    /// <summary>The recorded primary, if it reports no replica and the only possible target of a switchover was not promoted.</summary>
+    /// <summary>The primary acknowledges writes without this copy, so it has recorded it as Stale.</summary>
+    private static bool ServesWithout(ObservedReplica primary, string node) =>
+        primary is { Serves: true, Suspended: false, AwaitsSecondary: false, DefersStale: false }
+        && node != primary.PeerNode && primary.PeerOf(node) is not { Connected: true };
+
+    /// <summary>
+    /// True if a node other than the primary's partner may have been in sync, and so may have taken over. A primary that has restarted
+    /// without the record knows only which copies have its generation.
+    /// </summary>
+    private static bool MayHaveBeenFurtherCandidate(VolumeInput input, ObservedReplica primary, string node) =>
+        node != primary.PeerNode && !ServesWithout(primary, node)
+        && (input.Spec.Replicas > 2 || primary.PeerOf(node) is not null || input.KnownRecord?.NextSecondary == node
+            || primary.FormerPeers.Any(peer => peer.Node == node && peer.Content.Length > 0 && peer.Content == primary.Content));
+
+    /// <summary>The recorded primary, if it reports no replica and no possible target of a switchover was promoted.</summary>
     private static string? ReleasedPrimary(VolumeInput input, long term) =>
         input.Record is { SecondaryState: SecondaryState.InSync } record && record == input.KnownRecord && record.Term == term
         && IsReleased(input, record) ? record.Primary : null;
 
     private static bool IsReleased(VolumeInput input, VolumeRecord record) =>
         input.Replica(record.Primary) is { IsAvailable: true, State: ReplicaState.Absent }
-        && input.Replica(record.Secondary)?.IsSecondaryOf(record.Term) == true;
+        && record.Candidates.All(node => input.Observed(node).IsSecondaryOf(record.Term));
 
     /// <summary>A primary that was restored from a backup does not know the generation of the newer copy, so it refuses to serve.</summary>
     private static string ContentFor(VolumeInput input, ObservedReplica primary, ObservedReplica? inSync)
@@ -265,14 +286,14 @@ internal static class RecordRecovery
         return isCurrent ? primary.Content : "";
     }
 
-    /// <summary>Roles never change within a term. So the record is wrong if both of its nodes report the opposite.</summary>
-    private static bool HasSwappedRoles(VolumeInput input, VolumeRecord record) =>
-        input.Replica(record.Primary)?.IsSecondaryOf(record.Term) == true
-        && input.Replica(record.Secondary)?.IsPrimaryOf(record.Term) == true;
+    /// <summary>Roles never change within a term. So the record is wrong if its primary and a secondary report the opposite.</summary>
+    private static string? SwappedPrimary(VolumeInput input, VolumeRecord record) => input.Observed(record.Primary).IsSecondaryOf(record.Term)
+        ? record.Secondaries.FirstOrDefault(copy => input.Observed(copy.Node).IsPrimaryOf(record.Term))?.Node
+        : null;
 
-    /// <summary>A restored record may not name the secondary that a primary had last. That one may have taken over since.</summary>
+    /// <summary>A restored record may not name the secondaries that a primary had last. One of them may have taken over since.</summary>
     private static IEnumerable<string> SilentPeers(VolumeInput input, ObservedReplica[] primaries) =>
-        primaries.Select(p => p.PeerNode).OfType<string>()
+        primaries.SelectMany(p => p.Peers.Select(peer => peer.Node).Append(p.PeerNode)).OfType<string>()
             .Where(node => input.Replica(node) is null && input.Facts(node) is { AgentAnswers: false });
 
     /// <summary>The newest copy. If the user has named nodes, only their copies count.</summary>
@@ -284,7 +305,7 @@ internal static class RecordRecovery
             && !(isFilled && replica.KnownFill == FillState.Pending);
 
         ObservedReplica[] usable = [.. replicas.Where(r => r.State != ReplicaState.Faulted && !r.IsPartlyFilled && IsWanted(r))];
-        usable = [.. usable.Where(r => r.Serves || !usable.Any(other => other.IsNewerThan(r)))];
+        usable = [.. usable.Where(r => r.Serves || !usable.Any(other => other.IsAheadOf(r)))];
         ObservedReplica? primary = primaries is [var only] && IsWanted(only) ? only : null;
 
         // A revision shows only which copy read the record last. A secondary in sync does not read it.
@@ -316,17 +337,16 @@ internal static class RecordRecovery
         {
             // In a switchover the former primary is closed, and cannot be opened without the record.
             SecondaryState.InSync => HasReported(input, known.Primary) && !HasLeftInSync(input.Replica(known.Primary), known)
-                && (HasReported(input, known.Secondary) || KnowsOfEveryFailover(input, known)),
-            SecondaryState.Syncing => HasReported(input, known.Primary),
-            _ => true,
+                && known.Candidates.All(node => HasReported(input, node) || KnowsOfEveryFailover(input, node)),
+            _ => known.Secondaries.All(copy => copy.State != SecondaryState.Syncing) || HasReported(input, known.Primary),
         };
 
-    private static bool KnowsOfEveryFailover(VolumeInput input, VolumeRecord known) =>
-        input.IsRecordConfirmed && (input.Replica(known.Secondary) is { Answers: true } || input.Stalls.RecordLost >= FormerLeaderTimeout);
+    private static bool KnowsOfEveryFailover(VolumeInput input, string candidate) =>
+        input.IsRecordConfirmed && (input.Observed(candidate).Answers || input.Stalls.RecordLost >= FormerLeaderTimeout);
 
     /// <summary>The primary has recorded the loss of its secondary since it sent this report.</summary>
     private static bool IsOutdated(ObservedReplica primary, VolumeRecord? known) =>
-        known is { SecondaryState: not SecondaryState.InSync } && known.RecordId == primary.RecordId
+        known is not null && !known.IsInSync(primary.PeerNode ?? known.Secondary) && known.RecordId == primary.RecordId
         && known.Revision > primary.RecordRevision;
 
     /// <summary>An edit keeps the revision, so the primary may have read Stale under the known one.</summary>
@@ -336,10 +356,18 @@ internal static class RecordRecovery
 
     private static bool HasReported(VolumeInput input, string node) => input.Replica(node) is { } view && !MayHoldUnseenData(input, view);
 
-    private static VolumeRecord Rebuilt(VolumeInput input, ObservedReplica primary, long term, string other, SecondaryState state) =>
-        new(
-            input.Uid, term, primary.Node, other, state,
-            recordId: primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "", initialized: true);
+    /// <summary>A third copy is recorded as Stale, because no report proves more. Its resync takes a moment if it was in sync.</summary>
+    /// <param name="other">The first secondary, or empty.</param>
+    private static VolumeRecord Rebuilt(VolumeInput input, ObservedReplica primary, long term, string other, SecondaryState state)
+    {
+        IEnumerable<string> known = input.KnownRecord is { } record ? record.Secondaries.Select(c => c.Node).Append(record.Primary) : [];
+        IEnumerable<SecondaryCopy> further = primary.Peers.Select(peer => peer.Node).Concat(known).Concat(Replicas(input).Select(r => r.Node))
+            .Where(node => node != primary.Node && node != other && input.Replica(node) is not null && ReportTrust.MayBeNamed(input, node))
+            .Distinct().Take(Math.Clamp(input.Spec.Replicas - 2, 0, 1)).Select(node => new SecondaryCopy(node, SecondaryState.Stale));
+        string id = primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "";
+        return new VolumeRecord(input.Uid, term, primary.Node, "", SecondaryState.None, recordId: id, initialized: true)
+            .WithSecondaries(other.Length > 0 ? further.Prepend(new(other, state)) : further);
+    }
 
     /// <summary>The agent is unreachable, its pool may be unmounted, or its replica is unreadable or not open yet.</summary>
     private static bool MayHoldUnseenData(VolumeInput input, ObservedReplica node) =>
@@ -360,6 +388,9 @@ internal static class RecordRecovery
     {
         bool isReportCurrent =
             primary is { State: ReplicaState.Running, Connected: true } || primary.AwaitsSecondary || primary.State == ReplicaState.Faulted;
+
+        // With several secondaries, the primary may be giving up its partner for another copy, which stays InSync.
+        isReportCurrent &= primary.Peers.Count < 2 || (!primary.Suspended && primary.PeerOf(primary.PeerNode ?? "") is { Complete: true });
         return replicas.Where(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term)
             .FirstOrDefault(
                 r => (isReportCurrent && primary.RecordedSecondary == SecondaryState.InSync) || WaitsWithSameContent(primary, r));

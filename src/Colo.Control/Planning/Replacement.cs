@@ -185,7 +185,7 @@ public static class Replacement
     public static bool IsAttached(ObservedReplica primary) => primary.State is ReplicaState.Running or ReplicaState.Syncing;
 
     internal static bool IsAttached(VolumeRecord record, ObservedReplica primary, string node) =>
-        primary.PeerOf(node) is { Connected: true } || (IsAttached(primary) && (primary.PeerNode ?? record.Secondary) == node);
+        IsAttached(primary) && ((primary.PeerNode ?? record.Secondary) == node || primary.PeerOf(node) is { Connected: true });
 
     /// <summary>Names the node only if another secondary is to stay attached. An outdated agent would ignore the name.</summary>
     internal static VolumeAction.DetachSecondary Detach(VolumeRecord record, ObservedReplica primary, string node) =>

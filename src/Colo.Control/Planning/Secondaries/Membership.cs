@@ -62,14 +62,17 @@ internal sealed class Membership(VolumeInput input, VolumeRecord record, Observe
         string? gathered = Gathering.Of(input, record)?.Leaving;
         ObservedReplica[] leaving = [.. Copies.Where(copy => copy.Node != next && (copy.Node == gathered || IsDue(copy)))];
         ObservedReplica target = input.Observed(next);
-        string? cancel = ReasonToCancel(target, staying: record.Secondaries.Count - 1 - leaving.Length);
+        bool isWanted = record.Secondaries.Count - 1 - leaving.Length < wanted;
+
+        // After a failover, the target may be the best copy that is left. It then takes the place of any worse one.
+        bool isSpare = input.WantsSingleCopy || (!isWanted && record.Candidates.Count(node => node != next) >= wanted);
+        string? cancel = isSpare ? "it is no longer needed" : ReasonToCancel(target);
         if (cancel is not null && ReasonToKeep(target) is null)
         {
             return Remove(target, $"The move to {next} is cancelled, because {cancel}");
         }
 
-        // A target that the volume needs by now takes the place of any worse copy.
-        IEnumerable<ObservedReplica> others = cancel is null ? leaving : Copies.Where(copy => copy.Node != next);
+        IEnumerable<ObservedReplica> others = isWanted ? leaving : Copies.Where(copy => copy.Node != next);
         string message = $"The secondary moves to {next}";
         return record.IsInSync(next) ? RemoveWorst(others, $"{message}. The copy is complete")
             : others.Any(IsLost) ? RemoveWorst(others.Where(IsLost), message)
@@ -84,9 +87,8 @@ internal sealed class Membership(VolumeInput input, VolumeRecord record, Observe
 
     private bool IsDue(ObservedReplica copy) => Replacement.Due(input, record, primary, copy) is not null;
 
-    private string? ReasonToCancel(ObservedReplica target, int staying) => target switch
+    private string? ReasonToCancel(ObservedReplica target) => target switch
     {
-        _ when staying >= wanted || input.WantsSingleCopy => "it is no longer needed",
         _ when input.Facts(next) is not { Excluded: false, Schedulable: true, IsRemoved: false } => "that node takes no copies",
 
         // A cancelled move releases a drain. So it outlasts the restart of any of its agents.

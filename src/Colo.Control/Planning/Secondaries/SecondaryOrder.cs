@@ -19,7 +19,7 @@ internal static class SecondaryOrder
         }
 
         ObservedReplica primary = input.Observed(record.Primary);
-        return record.SecondaryState == SecondaryState.InSync
+        return record.Candidates.Count > 0
             ? record.Preferring(record.Candidates.Select(input.Observed).MinBy(copy => (
                 copy is not { IsAvailable: true, State: not ReplicaState.Faulted }, copy.Node == input.Intent.Resync, !copy.IsFollowed,
                 primary.AwaitsSecondary ? copy.RiskOfLoss : 0, copy.Node != primary.PeerNode))!.Node)
@@ -30,7 +30,7 @@ internal static class SecondaryOrder
     /// <summary>Makes the actions refer to the stored record. Stores the order if the primary is to get another partner.</summary>
     public static VolumePlan Restore(VolumePlan plan, VolumeRecord stored, VolumeRecord ordered)
     {
-        bool changesPartner = ordered.Secondary != stored.Secondary && stored.SecondaryState != SecondaryState.InSync
+        bool changesPartner = ordered.Secondary != stored.Secondary && stored.Candidates.Count == 0
             && plan.Actions.Any(action => action is VolumeAction.StartPrimary or VolumeAction.AttachSecondary);
         IEnumerable<VolumeAction> actions = plan.Actions.Select(action => action switch
         {
