@@ -19,7 +19,8 @@ internal sealed class DamageWatch(TimeProvider time)
     {
         VolumeStatus?[] copies = [primary, .. secondaries.OrderBy(Describe, StringComparer.Ordinal)];
         string revised = string.Concat(copies.Select(copy => Unverified(copy, verify)).Order());
-        if (primary is null || secondaries.Count == 0 || (secondaries.All(copy => Describe(copy) == Describe(primary)) && revised.Length == 0))
+        if (primary is null || secondaries.Count == 0
+            || (secondaries.All(copy => Describe(copy) == Describe(primary)) && revised.Length == 0))
         {
             (since, requested) = (null, null);
             return DamageState.None;

@@ -136,15 +136,17 @@ internal static class RecordRules
 
         // The exception returns to a former primary whose successor was never promoted, and so has acknowledged no write.
         bool mayReturn = primary?.IsSecondaryOf(former.Term - 1) == true && input.Intent.Failover is not null;
-        Assert(next.Candidates.All(node => former.IsInSync(node) || (mayReturn && node == former.Secondary)), "only a primary writes InSync");
+        Assert(
+            next.Candidates.All(node => former.IsInSync(node) || (mayReturn && node == former.Secondary)), "only a primary writes InSync");
         Assert(
             next.Secondaries.All(copy => former.ReplicatesTo(copy.Node) || copy.State == SecondaryState.Syncing),
             "a new secondary is Syncing");
         foreach (SecondaryCopy removed in former.Secondaries.Where(copy => former.MayHoldData && !next.ReplicatesTo(copy.Node)))
         {
             Assert(primary is { Serves: true } && primary.IsPrimaryOf(former.Term), "a secondary leaves only while the primary serves");
+            bool isPartner = Replacement.IsAttached(primary) && (primary.PeerNode == removed.Node || former.Secondaries.Count == 1);
             Assert(
-                next.SecondaryState == SecondaryState.InSync || !Replacement.IsAttached(former, primary, removed.Node),
+                next.SecondaryState == SecondaryState.InSync || !isPartner,
                 "the primary detaches its only peer before the record drops it");
             Assert(
                 removed.State != SecondaryState.InSync || next.Candidates.Count >= Math.Max(input.Spec.Replicas - 1, 1),
@@ -153,7 +155,7 @@ internal static class RecordRules
 
         Assert(
             next.NextSecondary == former.NextSecondary || next.NextSecondary.Length == 0
-                || (next.SecondaryState == SecondaryState.InSync && next.ReplicatesTo(next.NextSecondary) && !former.Names(next.NextSecondary)),
+                || (next.Candidates.Count > 0 && next.ReplicatesTo(next.NextSecondary) && !former.Names(next.NextSecondary)),
             "a move begins with a secondary in sync, and goes to a new node");
     }
 

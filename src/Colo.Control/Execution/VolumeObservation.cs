@@ -16,7 +16,8 @@ public sealed record VolumeObservation(
     public IReadOnlyList<ObservedFront> Fronts { get; init; } = [];
 
     /// <summary>The reports of the record's secondaries that answer.</summary>
-    public IReadOnlyList<VolumeStatus> SecondaryReports => [.. Record?.Secondaries.Select(c => StatusOf(c.Node)).OfType<VolumeStatus>() ?? []];
+    public IReadOnlyList<VolumeStatus> SecondaryReports =>
+        [.. Record?.Secondaries.Select(c => StatusOf(c.Node)).OfType<VolumeStatus>() ?? []];
 
     public VolumeStatus? StatusOf(string node) => Agents.GetValueOrDefault(node)?.Volume;
 }

@@ -25,7 +25,8 @@ public static class VolumeStatusBuilder
             OtherSecondaries = record?.OtherSecondaries is [_, ..] others ? others : null,
             NextSecondary = record is { NextSecondary.Length: > 0 } ? record.NextSecondary : null,
             SecondaryState = record?.SecondaryState ?? SecondaryState.None,
-            CopiesInSync = record is null ? 0 : record.Candidates.Count + (input.Replica(record.Primary) is { RecoversWrites: true } ? 0 : 1),
+            CopiesInSync =
+                record is null ? 0 : record.Candidates.Count + (input.Replica(record.Primary) is { RecoversWrites: true } ? 0 : 1),
             WaitingConsumers = plan.Consumers.Waiting.Count > 0 ? plan.Consumers.Waiting : null,
             GuestConnected = record is { Consumers.Count: 0 } && primary is { GuestConnections: > 0 } ? true : null,
             Size = input.DiskSize,

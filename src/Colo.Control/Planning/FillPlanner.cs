@@ -90,7 +90,8 @@ internal static class FillPlanner
         if (IsCopied(fill, source))
         {
             // A failover to an earlier checkpoint would yield a half-filled disk.
-            bool hasCheckpoint = input.Spec.EffectiveCheckpointInterval is not null || secondaries.Any(copy => copy.HoldsCheckpoint == true);
+            bool hasCheckpoint =
+                input.Spec.EffectiveCheckpointInterval is not null || secondaries.Any(copy => copy.HoldsCheckpoint == true);
             return !plan.HasCompleteCopies || input.RevertAwaits is not null ? []
                 : hasCheckpoint ? [new VolumeAction.Checkpoint(primary.Node, record.Term, "the volume is filled"), complete, .. notify]
                 : [complete, .. notify];

@@ -287,9 +287,10 @@ internal static class RecordRecovery
     }
 
     /// <summary>Roles never change within a term. So the record is wrong if its primary and a secondary report the opposite.</summary>
-    private static string? SwappedPrimary(VolumeInput input, VolumeRecord record) => input.Observed(record.Primary).IsSecondaryOf(record.Term)
-        ? record.Secondaries.FirstOrDefault(copy => input.Observed(copy.Node).IsPrimaryOf(record.Term))?.Node
-        : null;
+    private static string? SwappedPrimary(VolumeInput input, VolumeRecord record) =>
+        input.Observed(record.Primary).IsSecondaryOf(record.Term)
+            ? record.Secondaries.FirstOrDefault(copy => input.Observed(copy.Node).IsPrimaryOf(record.Term))?.Node
+            : null;
 
     /// <summary>A restored record may not name the secondaries that a primary had last. One of them may have taken over since.</summary>
     private static IEnumerable<string> SilentPeers(VolumeInput input, ObservedReplica[] primaries) =>
@@ -361,7 +362,8 @@ internal static class RecordRecovery
     private static VolumeRecord Rebuilt(VolumeInput input, ObservedReplica primary, long term, string other, SecondaryState state)
     {
         IEnumerable<string> known = input.KnownRecord is { } record ? record.Secondaries.Select(c => c.Node).Append(record.Primary) : [];
-        IEnumerable<SecondaryCopy> further = primary.Peers.Select(peer => peer.Node).Concat(known).Concat(Replicas(input).Select(r => r.Node))
+        IEnumerable<SecondaryCopy> further = primary.Peers.Select(peer => peer.Node).Concat(known)
+            .Concat(Replicas(input).Select(r => r.Node))
             .Where(node => node != primary.Node && node != other && input.Replica(node) is not null && ReportTrust.MayBeNamed(input, node))
             .Distinct().Take(Math.Clamp(input.Spec.Replicas - 2, 0, 1)).Select(node => new SecondaryCopy(node, SecondaryState.Stale));
         string id = primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "";

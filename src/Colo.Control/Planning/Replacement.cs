@@ -164,7 +164,8 @@ public static class Replacement
                 l => l.MayHaveOwnWrites && l.Node == target && input.TrustedNodes.Contains(target)) is { } setAside ? setAside
             : FillRecovery.IsAbandoned(record, input.Replica(target)) ? new VolumeAction.DeleteReplica(target, record.Term, record)
             : new VolumeAction.ReplaceRecord(
-                record, record.WithSecondaries([new(target, SecondaryState.Syncing), .. record.OtherSecondaries]) with { Initialized = true },
+                record,
+                record.WithSecondaries([new(target, SecondaryState.Syncing), .. record.OtherSecondaries]) with { Initialized = true },
                 reason);
 
     /// <summary>The primary's only peer is not the first secondary. It would reject an attach of that one.</summary>

@@ -36,7 +36,8 @@ internal static class RevertPlanner
         ObservedReplica? behind = record.Candidates.Select(input.Replica).FirstOrDefault(copy => copy?.FillRound < round);
         return primary.FillRound < round ? [new VolumeAction.ApplySettings(primary.Node, record.Term)]
             : behind is null ? null
-            : plan.IsInSync && behind.IsAvailable ? [new VolumeAction.PrepareSecondary(behind.Node, record.Term, primary.Node, MustExist: true)]
+            : plan.IsInSync && behind.IsAvailable
+                ? [new VolumeAction.PrepareSecondary(behind.Node, record.Term, primary.Node, MustExist: true)]
             : [];
     }
 

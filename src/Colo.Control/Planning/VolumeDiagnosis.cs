@@ -152,7 +152,9 @@ internal sealed record VolumeDiagnosis(VolumeState State, Failover Failover)
 
         // The secondary of a single copy is temporary, so it is removed and not replaced.
         VolumeDiagnosis found = input.WantsSingleCopy ? this : WithLeavingCopy(input, record, members);
-        return found.State == VolumeState.Replacing ? found : found.WithRebuild(input, record) with { Change = found.Change ?? members.Add() };
+        return found.State == VolumeState.Replacing
+            ? found
+            : found.WithRebuild(input, record) with { Change = found.Change ?? members.Add() };
     }
 
     /// <summary>One copy leaves at a time, and one that is not in sync comes first.</summary>

@@ -112,7 +112,7 @@ internal sealed class Failover
 
     public bool IsInSync => record.SecondaryState == SecondaryState.InSync;
 
-    /// <summary>Decides for each secondary in sync, and returns the decision for the best one. If the primary stays, for the first.</summary>
+    /// <summary>Returns the decision for the best secondary in sync. If the primary stays, that is the first one.</summary>
     public static Failover Best(VolumeInput input, VolumeRecord record) =>
         record.Candidates.Count < 2 ? new(input, record) : record.Candidates.Select(node => new Failover(input, record.Preferring(node)))
             .OrderBy(f => f.State switch { VolumeState.TakingOver => 0, null => 2, _ => 1 })
@@ -399,7 +399,7 @@ internal sealed class Failover
         return wait?.Limit is not null && Secondary is { Role: Role.Primary, MayMissWrites: true } ? null : wait;
     }
 
-    /// <summary>Another copy in sync may have the writes that the candidate lacks. It is not awaited if it has rejected every check.</summary>
+    /// <summary>Another copy in sync may have the writes that the candidate lacks. One that keeps rejecting is not awaited.</summary>
     private BetterCopyWait? WaitForOthers() => record.Candidates.Skip(1).Select(Observed).Where(other => other.RejectingFor < LongWait)
         .Select(other => WaitOf(Secondary, other)).FirstOrDefault(wait => wait is not null);
 

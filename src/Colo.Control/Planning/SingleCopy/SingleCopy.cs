@@ -62,7 +62,8 @@ internal static class SingleCopy
         {
             return input.Spec.Replicas > 1 ? plan : plan with
             {
-                Unapplied = plan.Unapplied ?? new(UnappliedSpec.NotSupported, $"spec.replicas must be 2 or 3 for a disk of the VM {input.Vm}"),
+                Unapplied = plan.Unapplied
+                    ?? new(UnappliedSpec.NotSupported, $"spec.replicas must be 2 or 3 for a disk of the VM {input.Vm}"),
             };
         }
 
