@@ -195,6 +195,16 @@ internal sealed class VolumeFixture : IAsyncDisposable
     public Task<VolumeOutcome> UntilProtectedAsync() => UntilAsync(
         r => r.Status.Phase == VolumePhase.Protected && r.Status.Checkpoint?.Sequence > 0, "protected, with a first checkpoint");
 
+    /// <summary>Changes spec.replicas, and waits until the volume has exactly these copies.</summary>
+    public Task<VolumeOutcome> UntilCopiesAsync(int replicas)
+    {
+        Volume = Volume with { Spec = Volume.Spec with { Replicas = replicas } };
+        return UntilAsync(
+            r => r is { Plan: { IsSteady: true, Actions: [] } } && r.Status.HasWantedCopies() && r.Status.CopiesInSync == replicas
+                && Record.Secondaries.Count == replicas - 1,
+            $"{replicas} copies in sync");
+    }
+
     public string GuestUri() => Volume.Status!.Endpoint.ShouldNotBeNull().Uri.ShouldNotBeNull();
 
     public async ValueTask DisposeAsync()

@@ -7,7 +7,7 @@ public sealed class ArbitraryInputTests
 {
     private const int Rounds = 10_000;
 
-    private static readonly string[] Names = ["node-a", "node-b", "node-c"];
+    private static readonly string[] Names = ["node-a", "node-b", "node-c", "node-d"];
 
     private readonly Random random = new(1);
 
@@ -33,11 +33,15 @@ public sealed class ArbitraryInputTests
         ReplicatedVolumeSpec spec = Given.Spec(Mostly(FailoverMode.Automatic, FailoverMode.Manual));
         spec = spec with
         {
-            Replicas = Mostly(2, 1),
+            Replicas = Mostly(Any(2, 3), 1),
             Source = Mostly(spec.Source, new SourceSpec { Url = "http://images/disk" }),
             Failover = spec.Failover with { RecoveryPoint = Any(RecoveryPoint.LatestWrite, RecoveryPoint.LastCheckpoint) },
         };
-        ObservedReplica[] nodes = [Copy(Given.Primary()), Copy(Given.Secondary()), Copy(Given.Empty("node-c"))];
+        spec = Mostly(spec.Replicas == 3, false)
+            ? spec with { Checkpoint = new(), Failover = spec.Failover with { RecoveryPoint = null } }
+            : spec;
+        ObservedReplica third = Any(Given.Empty("node-c"), Given.Third());
+        ObservedReplica[] nodes = [Copy(Given.Primary()), Copy(Given.Secondary()), Copy(third), Copy(Given.Empty("node-d"))];
         return new(Given.Uid, spec, record, nodes, Intent())
         {
             Candidates = Mostly<NodeFacts[]?>([.. Names.Select(Facts)], [null]),
@@ -47,7 +51,9 @@ public sealed class ArbitraryInputTests
             TrustedNodes = Mostly(false, true) ? [Any(Names)] : [],
             Fronts = [.. Names.Select(Front)],
             Pods = Names.ToDictionary(node => node, _ => Mostly(PodCheck.Found, new(false), new(false) { IsAbandoned = true })),
-            Stalls = new(Time(), Time(), Time(), Time()) { PrimaryUnreachable = Time() },
+            FailedAttempts = Names.Where(_ => Mostly(false, true)).ToDictionary(node => node, _ => Time()),
+            Group = Mostly(null, new DiskGroup("vm", [new("NAME", spec), new("other", spec, "node-a", Any(Names[1..]))], Any(Names))),
+            Stalls = new(Time(), Time(), Time()) { PrimaryUnreachable = Time() },
             RevertAwaits = Mostly<string?>(null, "another disk"),
         };
     }
@@ -57,17 +63,20 @@ public sealed class ArbitraryInputTests
         (string primary, string secondary) = Mostly(("node-a", "node-b"), ("node-b", "node-a"), ("node-a", ""), ("node-c", "node-b"));
         SecondaryState state = Mostly(SecondaryState.InSync, SecondaryState.Stale, SecondaryState.Syncing, SecondaryState.None);
         state = secondary.Length == 0 ? SecondaryState.None : state;
-        return new(Given.Uid, Mostly(7, 1, 6, 8), primary, secondary, state, Mostly(20, 9, 21))
+        VolumeRecord record = new(Given.Uid, Mostly(7, 1, 6, 8), primary, secondary, state, Mostly(20, 9, 21))
         {
             RecordId = Mostly("id", "", "other"),
             Initialized = Mostly(true, false),
             Content = Mostly("", "g1"),
-            NextSecondary = Mostly("", "node-c", "node-c", "node-a", "node-b"),
             MinSizeBytes = Mostly(0, 1L << 30, 2L << 30),
             RollbackTerm = Mostly(0, 7, 99),
             Consumers = Mostly(false, true) ? [new(Any(Names), Any(5, 21, 99), Any(ConsumerAccess.Exclusive, ConsumerAccess.Shared))] : [],
             Fill = Mostly(null, Fill(), Fill()),
         };
+        IEnumerable<SecondaryCopy> others = Names[2..].Where(node => secondary.Length > 0 && node != primary).Take(Any(0, 0, 1, 1, 2))
+            .Select(node => new SecondaryCopy(node, Any(SecondaryState.InSync, SecondaryState.Stale, SecondaryState.Syncing)));
+        record = record with { OtherSecondaries = [.. others] };
+        return record with { NextSecondary = Mostly("", [primary, .. record.Secondaries.Select(copy => copy.Node)]) };
     }
 
     private VolumeFill Fill() =>
@@ -97,13 +106,20 @@ public sealed class ArbitraryInputTests
         FormerContents = Mostly(false, true) ? ["g1"] : [],
         Fill = Mostly(FillState.Unspecified, FillState.Pending, FillState.Complete),
         Revert = Mostly(null, VolumeFill.Reverting(SnapshotIdentity.IdOf(1), Any(1, 2))),
-        Move = Mostly(null, new MoveReport { Node = Mostly("node-c", "node-b"), State = Any(Enum.GetValues<MoveState>()) }),
+        Peers = [.. Names[1..].Take(Any(0, 1, 2, 2, 3)).Select(Peer)],
+        IsAgentOutdated = Mostly(false, Any(true, false)),
+        UnreachableFor = Time(),
         ReplicationAddress = Mostly("", "here", "there"),
         SizeBytes = Mostly(1L << 30, 0, 1L << 29, 2L << 30),
         MaxSizeBytes = Mostly<long?>(4L << 30, null, 1L << 29),
         VerifyBytesPerSecond = 0,
         PoolFailingFor = Mostly<TimeSpan?>(null, Time()),
         MissingFor = Time(),
+    };
+
+    private PeerReport Peer(string node) => new()
+    {
+        Node = Mostly(node, Names), Connected = Mostly(true, false), Complete = Mostly(true, false), Rejected = Mostly(false, true),
     };
 
     private VolumeIntent Intent() => Mostly(VolumeIntent.None, Any<VolumeIntent>(

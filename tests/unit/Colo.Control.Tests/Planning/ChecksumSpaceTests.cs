@@ -23,7 +23,7 @@ public sealed class ChecksumSpaceTests
         NodeFacts[] nodes = [PlacementTests.Node("a"), full];
         ReplicatedVolumeSpec spec = new() { Size = new(Gi) };
 
-        Placement.ChooseSecondary(Given.Uid, spec, "a", leaving: null, nodes).ShouldBe("c");
+        Placement.ChooseSecondary(Given.Uid, spec, ["a"], leaving: null, nodes).ShouldBe("c");
         Should.Throw<PlacementException>(() => Placement.Choose(Given.Uid, spec, nodes)).Message.ShouldContain("c: less than 1Gi left");
     }
 }

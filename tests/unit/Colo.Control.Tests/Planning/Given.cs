@@ -24,6 +24,16 @@ internal static class Given
     public static ObservedReplica Secondary(long term = 7, ReplicaState stage = ReplicaState.Running) =>
         new("node-b", TimeSpan.Zero) { Role = Role.Secondary, State = stage, Term = term, Connected = true };
 
+    public static ObservedReplica Third(long term = 7, ReplicaState stage = ReplicaState.Running) =>
+        Secondary(term, stage) with { Node = "node-c" };
+
+    /// <summary>The primary with these complete peers. The first one is its partner.</summary>
+    public static ObservedReplica PrimaryOf(params string[] peers) => Primary() with
+    {
+        PeerNode = peers[0],
+        Peers = [.. peers.Select(node => new PeerReport { Node = node, Connected = true, Complete = true })],
+    };
+
     public static ObservedReplica Silent(string node, double seconds) => new(node, TimeSpan.FromSeconds(seconds));
 
     public static ObservedReplica Empty(string node) => new(node, TimeSpan.Zero);
@@ -31,6 +41,13 @@ internal static class Given
     public static VolumeInput Input(
         VolumeRecord? record, ObservedReplica a, ObservedReplica b, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>
         new(Uid, spec ?? Spec(), record, [a, b], intent ?? VolumeIntent.None);
+
+    public static VolumePlan CheckedPlan(VolumeInput input)
+    {
+        VolumePlan plan = VolumePlanner.Plan(input);
+        ActionRules.Check(input, plan);
+        return plan;
+    }
 
     public static VolumePlan Plan(
         VolumeRecord? record, ObservedReplica a, ObservedReplica b, ReplicatedVolumeSpec? spec = null, VolumeIntent? intent = null) =>

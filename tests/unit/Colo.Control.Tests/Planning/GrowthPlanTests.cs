@@ -69,13 +69,13 @@ public sealed class GrowthPlanTests
     [Fact]
     public void A_replacement_and_a_rebuild_wait_for_the_growth_of_the_primary_only()
     {
-        VolumeInput replace = Given.Input(Recorded with { SecondaryState = SecondaryState.Stale }, Primary, Secondary) with
+        ObservedReplica lost = Secondary with { UnreachableFor = Replacement.GoneGrace };
+        VolumeInput replace = Given.Input(Recorded with { SecondaryState = SecondaryState.Stale }, Primary, lost) with
         {
-            Stalls = new() { SecondaryUnreachable = Replacement.GoneGrace },
             Candidates = [Node("node-a", Wanted), Node("node-b", Wanted) with { Excluded = true }, Node("node-c", Wanted * 4)],
         };
         VolumeInput rebuild = Given.Input(Recorded, Primary, Secondary, intent: new() { Resync = "node-b" });
-        ObservedReplica[] grown = [Primary with { SizeBytes = Wanted }, Secondary];
+        ObservedReplica[] grown = [Primary with { SizeBytes = Wanted }, lost];
 
         new[] { replace, rebuild, replace with { Nodes = grown }, rebuild with { Nodes = grown } }.Select(i => VolumePlanner.Plan(i).State)
             .ShouldBe([VolumeState.Growing, VolumeState.Growing, VolumeState.Replacing, VolumeState.Rebuilding]);

@@ -37,8 +37,8 @@ internal sealed class ModelAgent(string node)
     /// <summary>Primary: the current or last replication peer.</summary>
     public string? PeerNode { get; set; }
 
-    /// <summary>Primary: the further peer of a move. It counts only while the primary is connected.</summary>
-    public MoveReport? Move { get; set; }
+    /// <summary>Primary: the peers beside its partner, and whether it has recorded each as InSync.</summary>
+    public Dictionary<string, bool> Further { get; } = new(StringComparer.Ordinal);
 
     public int Content { get; set; }
 }

@@ -42,6 +42,11 @@ public abstract class ModelProperties(int histories)
         MendDisk,
         Prefer,
         Rebuild,
+        Write,
+        Freeze,
+        SwitchTo,
+        Scale,
+        Settle,
     }
 
     private static readonly Gen<What> Event = Gen.Frequency(
@@ -52,6 +57,12 @@ public abstract class ModelProperties(int histories)
 
     private static readonly Gen<(What What, int Node)> ClusterEvent = Gen.Select(
         Gen.Frequency((3, Event), (2, Gen.Int[(int)What.KillC, (int)What.Rebuild].Select(i => (What)i))), Gen.Int[0, 2]);
+
+    private static readonly Gen<(What What, int Node)> CopiesEvent = Gen.Select(
+        Gen.Frequency(
+            (12, Event), (8, Gen.Int[(int)What.KillC, (int)What.Settle].Select(i => (What)i)), (2, Gen.Const(What.Write)),
+            (1, Gen.Const(What.Settle))),
+        Gen.Int[0, 3]);
 
     private static readonly Gen<What> EventOrForce = Gen.Frequency((20, Event), (1, Gen.Const(What.Force)));
 
@@ -105,9 +116,40 @@ public abstract class ModelProperties(int histories)
             },
             iter: histories);
 
+    [Fact]
+    public void With_up_to_three_copies_no_history_loses_a_write_and_the_volume_gets_the_copies_that_it_wants() =>
+        Gen.Select(Gen.Bool, CopiesEvent.List[1, 150]).Sample(
+            (manual, history) =>
+            {
+                ModelWorld world = new(manual, nodes: 4) { Replicas = 3 };
+                Settle(world);
+                history.ForEach(step => Apply(world, step.What, world.Agents[step.Node]));
+                Array.ForEach(world.Agents, agent => (agent.Cordoned, agent.Excluded) = (false, false));
+                Settle(world);
+                Settle(world);
+
+                int?[] counts = [world.Record!.Candidates.Count + 1, world.Record.Secondaries.Count + 1, world.Agents.Count(a => a.Opened)];
+                if (counts.Any(count => count != world.Replicas) || !world.LastPlan!.IsSteady)
+                {
+                    throw new InvalidOperationException(
+                        $"{string.Join('/', counts)} of {world.Replicas} copies in {world.LastPlan!.State}: {world.LastPlan.Message}");
+                }
+            },
+            iter: 2 * histories);
+
+    private static void Settle(ModelWorld world)
+    {
+        for (int round = 0; round < 12; round++)
+        {
+            world.Heal();
+            world.Reconcile(int.MaxValue);
+            Array.ForEach(world.Agents, world.GuestWrite);
+        }
+    }
+
     private static ModelWorld RunCluster(bool manual, List<(What What, int Node)> history)
     {
-        ModelWorld world = new(manual, cluster: true);
+        ModelWorld world = new(manual, nodes: 3);
         foreach ((What what, int node) in history)
         {
             Apply(world, what, world.Agents[node]);
@@ -131,6 +173,11 @@ public abstract class ModelProperties(int histories)
             case What.MendDisk: any.DiskHangs = false; break;
             case What.Prefer: world.PrimaryNode = any.Node; break;
             case What.Rebuild: world.Intent = world.Intent with { Resync = any.Node }; break;
+            case What.Write: world.GuestWrite(any); break;
+            case What.Freeze: any.Frozen = !any.Frozen; break;
+            case What.SwitchTo: world.Intent = world.Intent with { SwitchOverTo = any.Node }; break;
+            case What.Scale: world.Replicas = Math.Min(Array.IndexOf(world.Agents, any) + 1, 3); break;
+            case What.Settle: Settle(world); break;
             default: Apply(world, what); break;
         }
     }

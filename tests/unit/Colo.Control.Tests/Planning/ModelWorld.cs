@@ -4,7 +4,7 @@ namespace Colo.Control.Tests.Planning;
 
 /// <summary>
 /// A minimal model of agents, links, a record and a guest, in which wrong decisions violate invariants. A write is a number. A replica's
-/// content is the highest number it holds. Two agents without a node list model one machine. Three with a list model a cluster.
+/// content is the highest number it holds. Two agents without a node list model one machine. More with a list model a cluster.
 /// </summary>
 internal sealed class ModelWorld
 {
@@ -16,11 +16,11 @@ internal sealed class ModelWorld
     private readonly bool cluster;
     private string? observedPrimaryNode;
 
-    public ModelWorld(bool manual, bool cluster = false)
+    public ModelWorld(bool manual, int nodes = 2)
     {
         this.manual = manual;
-        this.cluster = cluster;
-        Agents = [new ModelAgent("node-a"), new ModelAgent("node-b"), .. cluster ? [new ModelAgent("node-c")] : Array.Empty<ModelAgent>()];
+        cluster = nodes > 2;
+        Agents = [.. "abcd".Take(nodes).Select(letter => new ModelAgent($"node-{letter}"))];
         foreach (ModelAgent agent in Agents)
         {
             silent[agent.Node] = TimeSpan.Zero;
@@ -34,6 +34,9 @@ internal sealed class ModelWorld
     public VolumeIntent Intent { get; set; } = VolumeIntent.None;
 
     public string PrimaryNode { get; set; } = "";
+
+    /// <summary>Null: two copies with checkpoints.</summary>
+    public int? Replicas { get; set; }
 
     public int Acknowledged { get; private set; }
 
@@ -71,6 +74,7 @@ internal sealed class ModelWorld
     {
         ReplicatedVolumeSpec spec = Given.Spec(manual ? FailoverMode.Manual : FailoverMode.Automatic);
         spec = spec with { Placement = spec.Placement with { PrimaryNode = PrimaryNode } };
+        spec = Replicas is { } replicas ? spec with { Replicas = replicas, Checkpoint = new() } : spec;
         VolumeInput input = new(Given.Uid, spec, Record, [.. Agents.Select(View)], Intent)
         {
             Candidates = cluster ? [.. Agents.Where(a => a.Listed).Select(Facts)] : null,
@@ -126,20 +130,13 @@ internal sealed class ModelWorld
 
         int write = ++nextWrite;
         at.Content = write;
-        ModelAgent? peer = Peer(at);
-        if (at.State == ReplicaState.Running || at.State == ReplicaState.Syncing)
+        if (at.State is ReplicaState.Running or ReplicaState.Syncing && TryReplicate(at, write))
         {
-            ModelAgent? bound = at.Move is { State: MoveState.Bound } move ? this[move.Node] : null;
-            if (at.Connected && peer is not null && Is(peer, Role.Secondary, at.Term) && bound?.Answers != false)
-            {
-                bound?.Content = write;
-                peer.Content = at.State == ReplicaState.Running ? write : peer.Content;
-                Acknowledge(at, write);
-                return;
-            }
-
-            at.Connected = false;
+            Acknowledge(at, write);
+            return;
         }
+
+        Disconnect(at);
 
         // Degrade: update the record before acknowledging. This fails if the record has another term or primary.
         if (Record!.Term != at.Term || Record.Primary != at.Node)
@@ -151,6 +148,39 @@ internal sealed class ModelWorld
         MarkStale();
         at.State = at.State is ReplicaState.FailingOver or ReplicaState.Prepared ? at.State : ReplicaState.Degraded;
         Acknowledge(at, write);
+    }
+
+    /// <summary>A peer in sync that fails is recorded as Stale first. The last one makes the primary degrade.</summary>
+    private bool TryReplicate(ModelAgent at, int write)
+    {
+        bool Works(string node) => Is(this[node], Role.Secondary, at.Term) && this[node].Connected;
+        string[] bound = [.. at.Further.Where(peer => peer.Value).Select(peer => peer.Key).Prepend(at.PeerNode!)];
+        if (!at.Connected || !bound.All(Works))
+        {
+            if (at.State != ReplicaState.Running || bound.FirstOrDefault(Works) is not { } kept || !TryKeepOnly(at, kept))
+            {
+                return false;
+            }
+
+            bound = [kept];
+        }
+
+        at.Further.Keys.Where(node => !Works(node)).ToList().ForEach(node => at.Further.Remove(node));
+        Array.ForEach(at.State == ReplicaState.Running ? bound : [], node => this[node].Content = write);
+        return true;
+    }
+
+    private bool TryKeepOnly(ModelAgent at, string kept)
+    {
+        if (Record!.Term != at.Term || !Record.IsInSync(kept))
+        {
+            return false;
+        }
+
+        Record = Record.WithoutCandidates(except: kept);
+        Disconnect(at);
+        (at.PeerNode, at.Connected, this[kept].Connected) = (kept, true, true);
+        return true;
     }
 
     public void Restart(ModelAgent agent)
@@ -213,14 +243,22 @@ internal sealed class ModelWorld
             if (agent.State == ReplicaState.Syncing && agent.Connected && peer is { Answers: true } && peer.Term == agent.Term
                 && Record!.Term == agent.Term)
             {
-                // Like the real agent, the primary uses its own peer, even if the record has since named another node.
                 peer.Content = agent.Content;
-                Record = Record with { Secondary = peer.Node, SecondaryState = SecondaryState.InSync };
+                Record = Record.WithState(peer.Node, SecondaryState.InSync);
                 agent.State = ReplicaState.Running;
             }
             else if (agent.State == ReplicaState.Syncing && !agent.Connected)
             {
                 agent.State = ReplicaState.Degraded;
+            }
+
+            foreach (ModelAgent further in agent.Further.Where(p => !p.Value).Select(p => this[p.Key]).ToArray())
+            {
+                if (further is { Answers: true, Connected: true } && Record!.Term == agent.Term)
+                {
+                    (further.Content, agent.Further[further.Node]) = (agent.Content, true);
+                    Record = Record.WithState(further.Node, SecondaryState.InSync);
+                }
             }
         }
     }
@@ -248,7 +286,12 @@ internal sealed class ModelWorld
             Term = agent.Opened ? agent.Term : 0,
             Connected = agent.Connected,
             PeerNode = agent.Opened ? agent.PeerNode : null,
-            Move = agent.Connected ? agent.Move : null,
+            Peers =
+            [
+                .. agent.Further.Prepend(new(agent.PeerNode ?? "", agent.State == ReplicaState.Running))
+                    .Where(peer => agent is { Role: Role.Primary, Connected: true } && peer.Key.Length > 0 && this[peer.Key].Connected)
+                    .Select(peer => new PeerReport { Node = peer.Key, Connected = true, Complete = peer.Value }),
+            ],
             PoolFailingFor = agent.DiskHangs ? hanging.GetValueOrDefault(agent.Node) : null,
         };
 
@@ -262,25 +305,35 @@ internal sealed class ModelWorld
 
     private ModelAgent? Peer(ModelAgent agent) => Agents.FirstOrDefault(a => a.Node == agent.PeerNode);
 
-    /// <summary>Closes both ends of the agent's connection.</summary>
+    /// <summary>Closes both ends of the agent's connections. A primary notices the loss of a further peer with its next write.</summary>
     private void Disconnect(ModelAgent agent)
     {
-        foreach (ModelAgent other in Agents.Where(a => Replicates(a, agent) || Replicates(agent, a)))
+        foreach (ModelAgent other in Agents.Where(a => a.Role == Role.Primary ? a.PeerNode == agent.Node : Feeds(agent, a)))
         {
             other.Connected = false;
         }
 
-        (agent.Connected, agent.Move) = (false, null);
+        agent.Connected = false;
+        agent.Further.Clear();
 
-        static bool Replicates(ModelAgent from, ModelAgent to) => from.PeerNode == to.Node || from.Move?.Node == to.Node;
+        static bool Feeds(ModelAgent from, ModelAgent to) =>
+            from.Role == Role.Primary && from.Term == to.Term && (from.PeerNode == to.Node || from.Further.ContainsKey(to.Node));
     }
 
-    private void MarkStale() =>
-        Record = Record! with { SecondaryState = Record.Secondary.Length == 0 ? SecondaryState.None : SecondaryState.Stale };
+    private void MarkStale() => Record = Record!.WithSecondaries(Record.Secondaries.Select(c => c with { State = SecondaryState.Stale }));
+
+    private void RequireTrueRecord()
+    {
+        if (!LossWasAccepted && Record!.Candidates.FirstOrDefault(node => this[node].Content < Acknowledged) is { } behind)
+        {
+            throw new InvalidOperationException($"{behind} is recorded as InSync without write {Acknowledged}");
+        }
+    }
 
     private void Acknowledge(ModelAgent at, int write)
     {
         Acknowledged = write;
+        RequireTrueRecord();
         if (!writerOfTerm.TryAdd(at.Term, at.Node) && writerOfTerm[at.Term] != at.Node)
         {
             throw new InvalidOperationException($"{at.Node} and {writerOfTerm[at.Term]} both acknowledged writes under term {at.Term}");
@@ -306,13 +359,10 @@ internal sealed class ModelWorld
             Change(Is(this[start.Node], Role.Secondary, start.Term), () => this[start.Node].State = ReplicaState.Running),
         VolumeAction.StartPrimary start => Join(this[start.Node], start.SecondaryNode, start.Term),
         VolumeAction.AttachSecondary attach => Join(this[attach.Node], attach.SecondaryNode, attach.Term),
-        VolumeAction.DetachSecondary detach => Change(Is(this[detach.Node], Role.Primary, detach.Term) && Record!.Term == detach.Term, () =>
-        {
-            MarkStale();
-            this[detach.Node].State = ReplicaState.Degraded;
-            Disconnect(this[detach.Node]);
-        }),
-        VolumeAction.MoveSecondary move => Move(this[move.Node], this[move.PeerNode], move),
+        VolumeAction.DetachSecondary detach => Change(
+            Is(this[detach.Node], Role.Primary, detach.Term) && Record!.Term == detach.Term,
+            () => Detach(this[detach.Node], detach.SecondaryNode)),
+        VolumeAction.ApplySettings apply => Change(Is(this[apply.Node], Role.Primary, apply.Term), () => this[apply.Node].PeerNode = null),
         VolumeAction.DeleteReplica delete => Change(MayPrepare(this[delete.Node], delete.Term), () => Delete(this[delete.Node])),
         VolumeAction.Checkpoint checkpoint => Is(this[checkpoint.Node], Role.Primary, checkpoint.Term) && this[checkpoint.Node].Connected,
         VolumeAction.HoldWrites hold => Change(Is(this[hold.Node], Role.Primary, hold.Term), () =>
@@ -333,31 +383,24 @@ internal sealed class ModelWorld
             throw new InvalidOperationException($"{Record} became {replace.Next}");
         }
 
-        bool staysTrue = replace.Next.SecondaryState == Record.SecondaryState
-            && (replace.Next.Secondary == Record.Secondary || this[replace.Next.Secondary].Content >= Acknowledged);
-        if (sameTerm && replace.Next.SecondaryState != SecondaryState.Syncing && !staysTrue)
-        {
-            throw new InvalidOperationException(
-                $"{replace.Next.Secondary} was recorded as {replace.Next.SecondaryState} by the control plane");
-        }
-
         bool accepted = plan.Failover is { LosesWrites: true };
-        if (replace.Next.Primary != Record.Primary && Record.SecondaryState != SecondaryState.InSync && !accepted)
+        if (replace.Next.Primary != Record.Primary && !Record.IsInSync(replace.Next.Primary) && !accepted)
         {
             throw new InvalidOperationException($"{replace.Next.Primary} was recorded as primary while {Record.SecondaryState}");
         }
 
         LossWasAccepted |= accepted;
         Record = replace.Next;
+        RequireTrueRecord();
     }
 
     private void PromoteNow(ModelAgent agent, long term)
     {
         RequireEveryWrite(agent);
+        Disconnect(agent);
         agent.Role = Role.Primary;
         agent.Term = term;
         agent.State = ReplicaState.FailingOver;
-        Disconnect(agent);
     }
 
     private void RequireEveryWrite(ModelAgent agent)
@@ -371,7 +414,7 @@ internal sealed class ModelWorld
     /// <summary>Data loss that the user accepted takes effect as soon as a copy is deleted.</summary>
     private void Delete(ModelAgent agent)
     {
-        if (agent.Node == Record!.Primary || (agent.Node == Record.Secondary && Record.SecondaryState == SecondaryState.InSync))
+        if (agent.Node == Record!.Primary || Record.IsInSync(agent.Node))
         {
             throw new InvalidOperationException($"the replica of {agent.Node} was deleted while the record is {Record}");
         }
@@ -391,51 +434,55 @@ internal sealed class ModelWorld
 
     private void Open(ModelAgent agent, Role role, long term)
     {
+        Disconnect(agent);
         agent.Exists = true;
         agent.Opened = true;
         agent.Role = role;
         agent.Term = term;
         agent.State = ReplicaState.Prepared;
-        agent.PeerNode = agent.Node == Record!.NextSecondary ? null : agent.PeerNode;
-        Disconnect(agent);
+        agent.PeerNode = role == Role.Primary ? agent.PeerNode : null;
     }
 
-    private bool Move(ModelAgent agent, ModelAgent peer, VolumeAction.MoveSecondary move)
+    private void Detach(ModelAgent agent, string node)
     {
-        if (!Is(agent, Role.Primary, move.Term) || !agent.Connected)
+        bool wasInSync = agent.Further.GetValueOrDefault(node) || agent.PeerNode == node || Record!.IsInSync(node);
+        if (node.Length > 0 && !wasInSync)
         {
-            return false;
+            this[node].Connected &= !agent.Further.Remove(node);
+            return;
         }
 
-        if (move.Step == MoveStep.End)
+        bool IsAttached(string other) => this[other].Connected && (agent.PeerNode == other || agent.Further.ContainsKey(other));
+        if (node.Length == 0 || Record!.Candidates.FirstOrDefault(c => c != node && IsAttached(c)) is not { } kept
+            || !TryKeepOnly(agent, kept))
         {
-            return Change(agent.Move is not null, () =>
-            {
-                this[peer.Node == agent.PeerNode ? agent.Move!.Node : agent.PeerNode!].Connected = false;
-                (agent.PeerNode, agent.Move) = (peer.Node, null);
-            });
+            MarkStale();
+            agent.State = ReplicaState.Degraded;
+            Disconnect(agent);
         }
-
-        return Change(Is(peer, Role.Secondary, move.Term) && peer.State == ReplicaState.Running, () =>
-        {
-            agent.Move = new() { Node = peer.Node, State = move.Step == MoveStep.Bind ? MoveState.Bound : MoveState.Copied };
-            (peer.Content, peer.Connected) = (agent.Content, true);
-        });
     }
 
     private bool Join(ModelAgent agent, string secondary, long term)
     {
         ModelAgent peer = this[secondary];
-        bool attached = agent.Connected && agent.State is ReplicaState.Running or ReplicaState.Syncing;
-        if (attached || !Is(agent, Role.Primary, term) || !Is(peer, Role.Secondary, term) || peer.State != ReplicaState.Running
-            || !linkUp ||
-            Record!.Term != term)
+        if (!Is(agent, Role.Primary, term) || !Is(peer, Role.Secondary, term) || peer.State != ReplicaState.Running || !linkUp
+            || Record!.Term != term || !Record.ReplicatesTo(secondary))
         {
             return false;
         }
 
-        Record = Record with { Secondary = secondary, SecondaryState = SecondaryState.Syncing };
-        (agent.PeerNode, agent.Move) = (secondary, null);
+        if (agent.Connected && agent.State is ReplicaState.Running or ReplicaState.Syncing)
+        {
+            return Change(agent.State == ReplicaState.Running && agent.PeerNode != secondary, () =>
+            {
+                Record = Record.WithState(secondary, SecondaryState.Syncing);
+                (agent.Further[secondary], peer.Connected) = (false, true);
+            });
+        }
+
+        Disconnect(agent);
+        Record = Record.WithoutCandidates().WithState(secondary, SecondaryState.Syncing);
+        agent.PeerNode = secondary;
         agent.Connected = peer.Connected = true;
         agent.State = ReplicaState.Syncing;
         return true;

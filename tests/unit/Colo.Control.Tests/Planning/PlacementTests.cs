@@ -107,10 +107,10 @@ public sealed class PlacementTests
             Node("c", secondaries: 5) with { FreeBufferMemoryBytes = needed },
         ];
 
-        Placement.ChooseSecondary("uid", spec, "a", leaving: null, nodes).ShouldBe("c");
-        Placement.ChooseSecondary("uid", spec with { Buffer = new() { Medium = BufferMedium.Disk } }, "a", leaving: null, nodes)
+        Placement.ChooseSecondary("uid", spec, ["a"], leaving: null, nodes).ShouldBe("c");
+        Placement.ChooseSecondary("uid", spec with { Buffer = new() { Medium = BufferMedium.Disk } }, ["a"], leaving: null, nodes)
             .ShouldBe("b");
-        Placement.ChooseSecondary("uid", Spec() with { Checkpoint = new() }, "a", leaving: null, nodes)
+        Placement.ChooseSecondary("uid", Spec() with { Checkpoint = new() }, ["a"], leaving: null, nodes)
             .ShouldBe("c", "a volume without checkpoints reserves its buffer for resyncs");
     }
 
@@ -163,7 +163,7 @@ public sealed class PlacementTests
         NodeFacts[] nodes = [Node("a") with { IsAvoided = true }, Node("b", primaries: 8), Node("c", primaries: 9)];
 
         Placement.Choose("uid", Spec(), nodes).ShouldBe(("b", "c"));
-        Placement.ChooseSecondary("uid", Spec(), "b", leaving: "gone", nodes).ShouldBe("c");
+        Placement.ChooseSecondary("uid", Spec(), ["b"], leaving: "gone", nodes).ShouldBe("c");
         Placement.Choose("uid", Spec(p => p with { PrimaryNode = "a" }), nodes).ShouldBe(("a", "b"));
         Placement.Choose("uid", Spec(), [nodes[0], nodes[1], nodes[2] with { Pools = Pool(0) }]).ShouldBe(("b", "a"));
     }

@@ -21,7 +21,7 @@ public sealed class RuleTests
         VolumeRecord stale = Given.Record(SecondaryState.Stale);
         VolumeAction[] steps = Takeover.Steps(stale, PrimaryDead.Nodes[1], RecoveryPoint.LatestWrite, "planted");
 
-        Broken(PrimaryDead with { Record = stale }, steps).ShouldContain("only the secondary in sync takes over");
+        Broken(PrimaryDead with { Record = stale }, steps).ShouldContain("only a secondary in sync takes over");
     }
 
     [Fact]
@@ -54,6 +54,18 @@ public sealed class RuleTests
         Should.Throw<InvariantException>(
                 () => SnapshotActionRules.Check(input, [new SnapshotAction.Remove("node-a", report.Snapshot.Id, OnlyIfCutting: false)]))
             .Message.ShouldContain("a current copy keeps each snapshot");
+    }
+
+    [Theory]
+    [InlineData(SecondaryState.InSync, "only a primary writes InSync")]
+    [InlineData(SecondaryState.None, "keeps all that it wants")]
+    public void A_move_must_neither_call_its_target_InSync_nor_drop_the_last_copy_in_sync(SecondaryState target, string rule)
+    {
+        VolumeRecord moving = Given.Record().WithAdded("node-c");
+        VolumeRecord next = target == SecondaryState.None ? moving.Without("node-b") : moving.WithState("node-c", target);
+
+        Broken(Given.Input(moving, Given.Primary(), Given.Secondary()), new VolumeAction.ReplaceRecord(moving, next, "planted"))
+            .ShouldContain(rule);
     }
 
     [Fact]

@@ -41,7 +41,8 @@ public sealed class SingleCopyTests
         VolumePlan plan = VolumePlanner.Plan(Alone);
 
         plan.Actions.ShouldBeEmpty();
-        VolumeConditions.Of(plan, Alone).Where(c => c.Status == "True").Select(c => c.Type).ShouldBe(["Ready", "SpecApplied"]);
+        VolumeConditions.Of(plan, Alone).Where(c => c.Status == "True").Select(c => c.Type)
+            .ShouldBe(["Ready", "FullyReplicated", "SpecApplied"]);
     }
 
     [Fact]

@@ -30,7 +30,7 @@ public sealed class ThinPoolTests
             Candidates = [PlacementTests.Node(record.Primary), spare],
         };
 
-        Replacement.Target(input, record, preferred: "", out string refusal).ShouldBe(reason is null ? "c" : null);
+        Replacement.Target(input, record, record.Secondary, preferred: "", out string refusal).ShouldBe(reason is null ? "c" : null);
 
         refusal.ShouldContain(reason ?? "");
     }
