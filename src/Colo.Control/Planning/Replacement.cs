@@ -164,7 +164,8 @@ public static class Replacement
                 l => l.MayHaveOwnWrites && l.Node == target && input.TrustedNodes.Contains(target)) is { } setAside ? setAside
             : FillRecovery.IsAbandoned(record, input.Replica(target)) ? new VolumeAction.DeleteReplica(target, record.Term, record)
             : new VolumeAction.ReplaceRecord(
-                record, record.WithSecondaries([new(target, SecondaryState.Syncing), .. record.OtherSecondaries]) with { Initialized = true },
+                record,
+                record.WithSecondaries([new(target, SecondaryState.Syncing), .. record.OtherSecondaries]) with { Initialized = true },
                 reason);
 
     /// <summary>The primary's only peer is not the first secondary. It would reject an attach of that one.</summary>
@@ -185,7 +186,7 @@ public static class Replacement
     public static bool IsAttached(ObservedReplica primary) => primary.State is ReplicaState.Running or ReplicaState.Syncing;
 
     internal static bool IsAttached(VolumeRecord record, ObservedReplica primary, string node) =>
-        primary.PeerOf(node) is { Connected: true } || (IsAttached(primary) && (primary.PeerNode ?? record.Secondary) == node);
+        IsAttached(primary) && ((primary.PeerNode ?? record.Secondary) == node || primary.PeerOf(node) is { Connected: true });
 
     /// <summary>Names the node only if another secondary is to stay attached. An outdated agent would ignore the name.</summary>
     internal static VolumeAction.DetachSecondary Detach(VolumeRecord record, ObservedReplica primary, string node) =>
