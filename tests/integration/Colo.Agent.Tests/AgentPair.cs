@@ -74,6 +74,9 @@ public sealed class AgentPair : IAsyncDisposable
     /// <summary>Starts an agent c, which the caller disposes.</summary>
     public Task<AgentUnderTest> StartThirdAsync() => AgentUnderTest.StartInAsync(Hosted.Agent, "c", group.Root, ArbiterDirectory);
 
+    /// <summary>Starts an agent that the pair disposes.</summary>
+    public Task<AgentUnderTest> AddAsync(string node) => group.StartAsync(node);
+
     public VolumeRecord Record(string uid) => new VolumeRecordFile(ArbiterDirectory, uid).Read().ShouldNotBeNull();
 
     public void CreateRecord(string uid, SecondaryState state = SecondaryState.Syncing) =>

@@ -205,7 +205,7 @@ public sealed class SilentDamageTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task A_move_copies_the_secondarys_good_block_or_else_carries_the_block_as_damaged(bool hasGoodCopy)
+    public async Task A_further_copy_gets_the_secondarys_good_block_or_else_the_block_as_damaged(bool hasGoodCopy)
     {
         await using AgentPair pair = await StartAsync();
         await using AgentUnderTest c = await pair.StartThirdAsync();
@@ -216,12 +216,11 @@ public sealed class SilentDamageTests
             SilentDamage.Apply(pair.B.DiskPath(uid), Bad, DamageKind.Zeroed);
         }
 
-        ChangeRecord(pair, uid, record => record with { NextSecondary = "c" });
+        ChangeRecord(pair, uid, record => record.WithAdded("c"));
         await c.Client.PrepareAsync(Request(uid, 1, Role.Secondary));
         await c.Client.StartAsync(new StartRequest { Volume = Ref(uid, 1), Resync = ResyncMode.Full });
         Peer next = new() { Node = "c", ReplicationAddress = c.ReplicationAddress };
-        await pair.A.Client.MoveSecondaryAsync(new() { Volume = Ref(uid, 1), Step = MoveStep.Copy, Peer = next });
-        await Eventually.TrueAsync(async () => (await pair.A.StatusAsync(uid)).Move?.State == MoveState.Copied, "the move has copied");
+        await pair.A.Client.AttachSecondaryAsync(new() { Volume = Ref(uid, 1), Peer = next, Wait = true });
 
         (await ReportAsync(c, uid)).Damaged.Select(range => range.OffsetBytes).ShouldBe(hasGoodCopy ? [] : [Bad]);
         byte[] moved = await File.ReadAllBytesAsync(c.DiskPath(uid));
