@@ -30,6 +30,16 @@ public sealed class LineageFilesTests : IDisposable
     public void Dispose() => directory.Dispose();
 
     [Fact]
+    public void The_next_peer_of_a_former_release_reads_as_a_further_peer()
+    {
+        byte[] former = [.. LineageJson.Write(new LineageRecord(), DiskBytes)[..^1], .. ""","nextPeer":{"node":"c","life":"1"}}"""u8];
+
+        LineageRecord read = LineageJson.Read(former, DiskBytes);
+
+        LineageJson.Read(LineageJson.Write(read, DiskBytes), DiskBytes).FurtherPeers.ShouldBe([new("c", "1")]);
+    }
+
+    [Fact]
     public void The_cache_losses_are_stored_and_are_zero_in_the_record_of_an_older_agent()
     {
         byte[] json = LineageJson.Write(new LineageRecord { Losses = new(3, 2) }, DiskBytes);

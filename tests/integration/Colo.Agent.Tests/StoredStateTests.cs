@@ -63,7 +63,7 @@ public sealed class StoredStateTests : IDisposable
         StoredReplica read = new StoredReplicaFile(path).Read().ShouldNotBeNull();
 
         read.Spec.Settings.Resync.MaxBytesPerSecond.ShouldBe(7);
-        (read.Version, read.Spec.WantedBuffer).ShouldBe((StoredReplica.CurrentVersion, buffer));
+        (read.Version, read.Spec.WantedBuffer).ShouldBe((StoredReplica.TwoCopiesVersion, buffer));
     }
 
     [Fact]

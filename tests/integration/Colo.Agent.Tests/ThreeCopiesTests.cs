@@ -1,3 +1,4 @@
+using Colo.Agent.Volumes;
 using Colo.Contracts;
 using Colo.Testing;
 using Colo.Testing.Disks;
@@ -111,6 +112,15 @@ public class ThreeCopiesTests
         trio.Record.Secondaries.ShouldBe([new("c", SecondaryState.InSync)]);
         await trio.ExpectEqualDisksAsync();
         await Guest.ExpectDiskAsync(trio.B.DiskPath(Uid), 0x11, "0", "64k");
+    }
+
+    [Fact]
+    public async Task Only_a_replica_that_wants_three_copies_gets_the_state_version_that_older_agents_reject()
+    {
+        await using AgentTrio trio = await AgentTrio.StartAsync();
+
+        new[] { trio.B, trio.C }.Select(agent => new StoredReplicaFile(Path.Combine(agent.PoolDirectory, Uid, "replica.state")).Read()!.Version)
+            .ShouldBe([2, 3]);
     }
 
     [Fact]

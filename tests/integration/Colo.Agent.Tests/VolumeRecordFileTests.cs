@@ -23,6 +23,35 @@ public class VolumeRecordFileTests : IDisposable
     }
 
     [Fact]
+    public void Further_secondaries_are_stored_and_those_in_sync_come_first()
+    {
+        VolumeRecord created = Records.TryCreate(First.WithAdded("c").WithAdded("d").WithState("d", SecondaryState.InSync)).Current!;
+
+        Records.Read().ShouldBe(created);
+        created.Secondaries.Select(copy => copy.Node).ShouldBe(["d", "b", "c"]);
+    }
+
+    [Fact]
+    public void A_stored_next_secondary_reads_as_a_copy_that_is_syncing()
+    {
+        File.WriteAllText(
+            Records.Path, """{"uid":"vol-1","term":1,"primary":"a","secondary":"b","secondaryState":"InSync","nextSecondary":"c"}""");
+
+        VolumeRecord read = Records.Read().ShouldNotBeNull();
+
+        read.Secondaries.ShouldBe([new("b", SecondaryState.InSync), new("c", SecondaryState.Syncing)]);
+        Records.TryReplace(read, read).Done.ShouldBeTrue();
+        File.ReadAllText(Records.Path).ShouldNotContain("otherSecondaries");
+    }
+
+    [Theory]
+    [InlineData("a")]
+    [InlineData("b")]
+    [InlineData("")]
+    public void A_further_secondary_needs_a_node_of_its_own(string node) =>
+        Should.Throw<ArgumentException>(() => Records.TryCreate(First.WithAdded(node)));
+
+    [Fact]
     public void Consumers_are_stored_and_compared_by_value()
     {
         VolumeRecord created = Records.TryCreate(First with { Consumers = [new("c", 1, ConsumerAccess.Exclusive)] }).Current!;

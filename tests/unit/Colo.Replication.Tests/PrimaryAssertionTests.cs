@@ -117,34 +117,38 @@ public sealed class PrimaryAssertionTests
     }
 
     [Fact]
-    public void A_further_peer_is_not_bound_before_its_copy_is_complete()
+    public void A_leaving_peer_is_not_bound_again_and_its_requests_fail_if_the_other_peer_is_lost_too()
     {
-        (PeerList peers, PeerReplica next, OwnedTasks tasks) = BeginMove();
+        (PeerList peers, PeerReplica next, OwnedTasks tasks) = AddFurther();
+        peers.TryBind(next).ShouldBeTrue();
+        PeerReplica kept = peers.TryLeave(next, _ => true).ShouldNotBeNull();
 
-        Should.Throw<ReplicationException>(() => peers.TryBind(next));
+        (peers.TryBind(next), peers.TryLeave(kept, _ => true), next.Excused.Task.IsCompleted).ShouldBe((false, null, false));
+        peers.CloseAll();
+        peers.ExcuseLeaving(kept);
 
-        (next.IsBound, tasks.Crash is null).ShouldBe((false, false));
+        (next.State, next.Excused.TrySetResult(true), tasks.Crash).ShouldBe((PeerState.Detached, false, null));
     }
 
     [Fact]
     public void A_peer_that_is_dropped_as_its_copy_ends_stays_dropped_without_an_error()
     {
-        (PeerList peers, PeerReplica next, OwnedTasks tasks) = BeginMove();
+        (PeerList peers, PeerReplica next, OwnedTasks tasks) = AddFurther();
         peers.TryDrop(next).ShouldBeTrue();
 
-        (next.TryEnter(PeerState.Copied), peers.TryBind(next)).ShouldBe((false, false));
+        peers.TryBind(next).ShouldBeFalse();
 
         (next.State, tasks.Crash).ShouldBe((PeerState.Dropped, null));
     }
 
-    private static (PeerList, PeerReplica, OwnedTasks) BeginMove()
+    private static (PeerList, PeerReplica, OwnedTasks) AddFurther()
     {
         OwnedTasks tasks = new(NullObserver.Instance);
         PeerTimeouts timeouts = new(TimeSpan.MaxValue, TimeProvider.System, IsRecordedInSync: () => true, Expired: () => { });
         MemoryDisk disk = new(Block);
         PeerReplica secondary = new(new LoopLink(disk, "b"), new(AttachMode.None, AttachPlan.Equal, null), timeouts, tasks);
-        PeerReplica next = new(new LoopLink(disk, "c"), new(AttachMode.Full, AttachPlan.Move, null), timeouts, tasks);
-        PeerList peers = new(tasks);
+        PeerReplica next = new(new LoopLink(disk, "c"), new(AttachMode.Full, AttachPlan.Further, null), timeouts, tasks);
+        PeerList peers = new(tasks, _ => { });
         (peers.TryAdd(secondary) && peers.TryAdd(next, secondary)).ShouldBeTrue();
         return (peers, next, tasks);
     }

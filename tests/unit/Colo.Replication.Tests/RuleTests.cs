@@ -42,7 +42,7 @@ public sealed class RuleTests
         ["a new map begins"] = Same with { Base = Second },
         ["a sync point falls"] = Same with { SyncPoint = 4 },
         ["loses its secondary"] = Same with { Attached = false },
-        ["changes the peer"] = Same with { PeerNode = "c" },
+        ["replaces the partner"] = Same with { PeerNode = "c" },
         ["each lost cache"] = Same with { Life = "next" },
         ["stays fenced"] = Same with { Guests = default },
     };

@@ -47,7 +47,7 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
         """);
 
     /// <summary>The agents download the images, so the VM cannot boot from a disk that is still empty.</summary>
-    public async Task ApplyVolumesAsync(string guestAddress = "")
+    public async Task ApplyVolumesAsync(string guestAddress = "", int replicas = 2)
     {
         string make = Path.Combine(Built.Repository, "eng", "vm-guest", "make.sh");
         (await Tool.RunAsync("env", $"GUEST_ADDRESS={guestAddress}", make, files.Path)).EnsureSuccess();
@@ -59,6 +59,7 @@ internal sealed class Vm(KubeCluster cluster, Node first, Node second) : IAsyncD
             metadata: {name: {{Name}}-{{disk}}, namespace: default}
             spec:
               size: 32Mi
+              replicas: {{replicas}}
               source:
                 url: http://{{ImageAddress}}/{{disk}}.img
                 checksum: "{{ImageServer.ChecksumOfFile(files.File(disk + ".img"))}}"
