@@ -119,7 +119,8 @@ public class ThreeCopiesTests
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
 
-        new[] { trio.B, trio.C }.Select(agent => new StoredReplicaFile(Path.Combine(agent.PoolDirectory, Uid, "replica.state")).Read()!.Version)
+        new[] { trio.B, trio.C }.Select(
+            agent => new StoredReplicaFile(Path.Combine(agent.PoolDirectory, Uid, "replica.state")).Read()!.Version)
             .ShouldBe([2, 3]);
     }
 
