@@ -41,6 +41,9 @@ internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision
     /// <summary>Completes when it has left. True if a request that it has failed may be acknowledged, because other peers remain.</summary>
     public TaskCompletionSource<bool> Excused { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
+    /// <summary>A request or a call waits for <see cref="Excused"/>.</summary>
+    public bool IsAwaited { get => Volatile.Read(ref field); set => Interlocked.Exchange(ref field, value); }
+
     /// <summary>It may have lost every write since its previous flush. Linux reports that once and drops the pages.</summary>
     public bool HasFailedFlush { get; set; }
 

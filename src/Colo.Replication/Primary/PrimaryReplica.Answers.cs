@@ -82,8 +82,11 @@ public sealed partial class PrimaryReplica
         serve.HoldOrEnd(request);
     }
 
-    void IQuorumOwner.HandleFailureOf(PeerReplica peer, QuorumRequest request, BlockStatus status) =>
+    Task<bool> IQuorumOwner.HandleFailureOfAsync(PeerReplica peer, QuorumRequest request, BlockStatus status)
+    {
         PeerFailed(peer, $"{Describe(request)} failed on {peer.Link.PeerNode}: {status}", status, Flushes(request));
+        return AwaitExcuseAsync(peer);
+    }
 
     ValueTask<BlockStatus> IQuorumOwner.RepeatAsync(QuorumRequest request) =>
         WriteSlowAsync(request.Guest!, request.Kind, request.Range, request.Source, request.Flags);
@@ -261,6 +264,6 @@ public sealed partial class PrimaryReplica
             PeerFailed(peer, $"a read failed on the secondary: {answer}", answer);
         }
 
-        return answer == BlockStatus.Ok || (peer.State == PeerState.Leaving && await peer.Excused.Task);
+        return answer == BlockStatus.Ok || (peer.State == PeerState.Leaving && await AwaitExcuseAsync(peer));
     }
 }

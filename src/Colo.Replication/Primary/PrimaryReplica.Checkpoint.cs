@@ -132,7 +132,7 @@ public sealed partial class PrimaryReplica
 
         async Task<BlockStatus> SendAsync(PeerReplica peer) =>
             await peer.Calls.WaitAsync(peer.Link.CheckpointAsync(Epoch)) is not BlockStatus.Ok and var failure
-            && !(peer != with && peer.IsGone && await peer.Excused.Task)
+            && !(peer != with && peer.IsGone && await AwaitExcuseAsync(peer))
                 ? failure
                 : BlockStatus.Ok;
     }

@@ -78,9 +78,10 @@ public sealed partial class PrimaryReplica
     public async ValueTask StartVerifyAsync(Term term, string id, long bytesPerSecond, IReadOnlyList<BlockRange>? first = null)
     {
         await CheckTermAsync(term);
-        if (WantsSingleCopy && serve.State == ServeState.Degraded)
+        if ((WantsSingleCopy && serve.State == ServeState.Degraded)
+            || records.Current?.OtherSecondaries.Count >= Math.Max(peers.All.Length, 1))
         {
-            // The control plane may just have removed the secondary from the record.
+            // The control plane may just have removed a secondary from the record.
             await PollRecordAsync();
             await StopTrackingIfSingleAsync();
         }

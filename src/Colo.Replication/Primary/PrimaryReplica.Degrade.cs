@@ -20,6 +20,11 @@ public sealed partial class PrimaryReplica
     {
         timeouts.BeginShutdown(peerTimeout);
         shutdownBegun.TrySetResult();
+        if (DefersLeave)
+        {
+            // The flush of the close would make the stopped copy Stale.
+            Degrade("another agent has stopped too", BlockStatus.Ok, ServeState.Replicating, defers: true);
+        }
     }
 
     Task<bool> IPeerOwner.TryStoreSyncPointAsync(PeerReplica secondary) => TryStoreSyncPointAsync(secondary);
@@ -249,8 +254,10 @@ public sealed partial class PrimaryReplica
 
         foreach (PeerReplica peer in peers.All.Where(peer => !peer.IsGone))
         {
-            TimeSpan oldest = new[] { quorum.OldestForwardTo(peer), peer.UnansweredFor }.Max();
-            if ((peer.IsBound || oldest >= timeouts.ForDisk) && peer.IsOverdue(oldest))
+            // The copy to a further peer may be slow as long as no guest waits for it.
+            TimeSpan own = peer.UnansweredFor is var waited && (peer.IsBound || waited >= timeouts.ForDisk) ? waited : TimeSpan.Zero;
+            TimeSpan oldest = new[] { quorum.OldestForwardTo(peer), own }.Max();
+            if (peer.IsOverdue(oldest))
             {
                 if (peer.IsBound)
                 {

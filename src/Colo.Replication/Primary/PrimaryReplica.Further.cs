@@ -18,6 +18,7 @@ public sealed partial class PrimaryReplica
     private async Task AttachFurtherAsync(IReplicationLink link, AttachMode mode, CancellationToken token)
     {
         string node = link.PeerNode;
+        serve.Demand();
         PeerReplica partner = peers.On(node) is null ? RequirePartner() : throw Refused("a secondary is already attached. Detach it first");
         RequireCompatible(link);
         await RequireNamedAsync(node, token);

@@ -9,7 +9,8 @@ public sealed partial class PrimaryReplica
     private readonly ConcurrentDictionary<string, string> departures = new(StringComparer.Ordinal);
 
     /// <summary>Null unless requests wait for the record, which must first show that a failed peer is Stale.</summary>
-    internal string? LeaveReason => peers.Leaving is { Link.PeerNode: var node } ? ReasonOfDeparture(node) ?? $"{node} is leaving" : null;
+    internal string? LeaveReason =>
+        peers.Leaving is { Link.PeerNode: var node } && !DefersLeave ? ReasonOfDeparture(node) ?? $"{node} is leaving" : null;
 
     /// <summary>Null unless that copy has left while another one stayed.</summary>
     internal string? ReasonOfDeparture(string node) => departures.GetValueOrDefault(node);
@@ -34,28 +35,32 @@ public sealed partial class PrimaryReplica
             failedResync.Note(peer, status, reason);
         }
 
+        bool isOrderly = IsOrderlyLoss(peer);
+        bool isClosing = defaultConnection.HasEnded || (isOrderly && timeouts.IsHandingOver);
         if (peers.TryDrop(peer))
         {
             departures[peer.Link.PeerNode] = reason;
         }
-        else if (serve.State == ServeState.Replicating && !defaultConnection.HasEnded && peers.TryLeave(peer, records.IsInSync) is { } kept)
+        else if (serve.State == ServeState.Replicating && !isClosing && peers.TryLeave(peer, records.IsInSync) is { } kept)
         {
             departures[peer.Link.PeerNode] = reason;
-            tasks.Own(Task.Run(() => ContinueWithAsync(kept, reason)));
+            tasks.Own(Task.Run(() => ContinueWithAsync(kept, reason, defers: isOrderly)));
         }
         else if (!peer.IsGone)
         {
-            Degrade(reason, status, ServeState.Replicating, defers: IsOrderlyLoss(peer));
+            Degrade(reason, status, ServeState.Replicating, defers: isOrderly);
         }
     }
 
     /// <summary>Records the others as Stale, then begins a generation that they never had, then releases the requests.</summary>
-    private async Task ContinueWithAsync(PeerReplica kept, string reason)
+    private async Task ContinueWithAsync(PeerReplica kept, string reason, bool defers)
     {
         string node = kept.Link.PeerNode;
         using ITimer overdue = tasks.CreateTimer(time, () => serve.HoldReadsWhile(() => peers.Leaving is not null), HoldReadsAfter);
         try
         {
+            await (defers ? DeferLeaveAsync(kept) : Task.CompletedTask);
+
             // If the peers fail together, they stay candidates until the primary has shown that it can serve alone.
             if (!await ProbeAsync(kept))
             {
@@ -95,6 +100,13 @@ public sealed partial class PrimaryReplica
         await lineage.AnnouncedToPeerAsync(kept.Number);
     }
 
+    private Task<bool> AwaitExcuseAsync(PeerReplica peer)
+    {
+        peer.IsAwaited = true;
+        serve.Demand();
+        return peer.Excused.Task;
+    }
+
     private void BeginAbsence(PeerReplica peer) => lineage.BeginAbsence(
         peer.Link.PeerNode,
         peer.SyncPoint,
@@ -114,7 +126,7 @@ public sealed partial class PrimaryReplica
         if (peers.On(node) is { } peer)
         {
             PeerFailed(peer, $"{node} was detached", BlockStatus.Ok);
-            await peer.Excused.Task.WaitAsync(token);
+            await AwaitExcuseAsync(peer).WaitAsync(token);
         }
         else if (records.IsInSync(node) && !isRolledBack)
         {

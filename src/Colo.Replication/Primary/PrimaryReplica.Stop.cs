@@ -5,6 +5,7 @@ public sealed partial class PrimaryReplica
 {
     private readonly TaskCompletionSource shutdownBegun = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool isDeferring;
+    private volatile bool isDeferringLeave;
 
     /// <summary>The other copy was stopped in order, and stays InSync because no request has come since. The next one is served.</summary>
     public bool DefersStale => isDeferring && serve.State == ServeState.Suspended && !serve.Demanded.IsCompleted;
@@ -14,6 +15,9 @@ public sealed partial class PrimaryReplica
 
     /// <summary>An automatic failover returns to the last checkpoint.</summary>
     public bool RecoversCheckpoint { get; set; }
+
+    /// <summary>Like <see cref="DefersStale"/>, while another peer stays attached.</summary>
+    private bool DefersLeave => isDeferringLeave && serve.State == ServeState.Replicating && !serve.Demanded.IsCompleted;
 
     private bool MayDeferStale => IsRecordedInSync && !IsDiskBehind && !disk.Condition.MayBeIncomplete;
 
@@ -28,6 +32,31 @@ public sealed partial class PrimaryReplica
         if (!options.IsOnOneMachine)
         {
             serve.Demand();
+        }
+    }
+
+    /// <summary>
+    /// Waits until something needs this primary to go on without the leaving peers. An absence ends with this process, so a site that
+    /// stops node by node would otherwise have to compare a whole disk.
+    /// </summary>
+    private async Task DeferLeaveAsync(PeerReplica kept)
+    {
+        isDeferringLeave = true;
+        try
+        {
+            // From here on, each request and call completes Demanded.
+            serve.HoldReadsWhile(() => peers.Leaving is not null);
+            if (IsInUse())
+            {
+                NoteUse();
+            }
+
+            bool isNeeded = peers.All.Any(peer => peer.IsAwaited) || peers.Beside(kept).Any(peer => peer.Guests != Lineage.Guests);
+            await (isNeeded ? Task.CompletedTask : serve.Demanded.WaitAsync(kept.Stopped));
+        }
+        finally
+        {
+            isDeferringLeave = false;
         }
     }
 

@@ -47,12 +47,12 @@ public sealed partial class PrimaryReplica
         using Scope syncPointTurn = await secondary.StoringSyncPoint.LockAsync(CancellationToken.None);
         try
         {
-            long before = secondary.SyncPoint;
+            (long before, PeerReplica[] all) = (secondary.SyncPoint, peers.All);
 
             // The next number claims that every candidate has the previous one. The first call writes only if the last one failed.
-            bool isStored = peers.Leaving is null
-                && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint)
-                && !(await Task.WhenAll(peers.Beside(secondary).Select(peer => TrySendSyncPointAsync(peer, Settles(peer))))).Contains(false)
+            bool isStored = all.Contains(secondary) && peers.Leaving is null
+                && await lineage.TryStoreSyncPointAsync(secondary.Number, all.Min(peer => peer.SyncPoint))
+                && !(await Task.WhenAll(all.Select(peer => TrySendSyncPointAsync(peer, Settles(peer))))).Contains(false)
                 && secondary.SyncPoint > before
                 && await lineage.TryStoreSyncPointAsync(secondary.Number, secondary.SyncPoint);
             tasks.Assert(!isStored || Lineage.SyncPoint >= secondary.SyncPoint, "a sync point counts only when both copies have stored it");

@@ -387,6 +387,8 @@ internal sealed class ReadRepair(PrimaryContext context, OwnDisk disk, IPeerOwne
         // A secondary that is known to differ is not in sync. The caller keeps the range until the map of changed blocks has it, so that
         // the next resync copies it.
         primary.PeerFailed(peer, $"verify: {what}: {sent}", sent, isFlush: true);
+        peer.IsAwaited = true;
+        serve.Demand();
         await (peer.State == PeerState.Leaving ? peer.Excused.Task : Task.CompletedTask);
         await UntilNotSuspendedAsync();
         throw Failed(what, sent);

@@ -121,6 +121,7 @@ public sealed partial class Replica
         long? sequence = secondary?.Replica.CheckpointSequence;
         CheckpointAge? age = secondary?.CheckpointAge;
         closedJournal = secondary is null || lostWrites ? null : lineage?.Close();
+        PeerSpec? partner = closed?.WithPartner(metadata.Current).Spec.Peer;
         (primary, secondary) = (null, null);
         await CloseLineageAsync();
         if (clean is { } isClean && metadata.Known is { } known)
@@ -135,6 +136,7 @@ public sealed partial class Replica
                         MayMissWrites = mayMissWrites,
                         CheckpointSequence = sequence ?? s.CheckpointSequence,
                         CheckpointAge = age,
+                        Spec = s.Spec with { Peer = partner ?? s.Spec.Peer },
                     });
             }
             catch (StateFileException e)

@@ -68,7 +68,8 @@ public sealed partial class Replica
             long sizeBytes = Math.Max(WantedBytes(record), metadata.Known is null ? spec.SizeBytes : 0);
             created = await PrepareLockedAsync(spec with { SizeBytes = sizeBytes }, mustExist ? CreatePolicy.MustExist : policy, record);
             await records.StoreRevisionAsync(record);
-            await metadata.UpdateAsync(s => spec.Settings.Replicas > 2 ? s with { Version = StoredReplica.CurrentVersion } : s);
+            int version = spec.Settings.Replicas > 2 ? StoredReplica.CurrentVersion : StoredReplica.TwoCopiesVersion;
+            await metadata.UpdateAsync(s => s with { Version = version });
         }
     }
 

@@ -58,7 +58,7 @@ public sealed partial class Replica
             PrimaryRole role = RequirePrimary();
             await role.DetachAsync(node, token);
             bool hasPeerLeft = node.Length > 0 && role.Replica.ServeState != ServeState.Degraded;
-            await metadata.UpdateAsync(known => known with { Started = known.Started && hasPeerLeft });
+            await metadata.UpdateAsync(known => role.WithPartner(known) with { Started = known.Started && hasPeerLeft });
         },
         token);
 

@@ -10,7 +10,7 @@ public sealed record StoredReplica
     public const int CurrentVersion = 3;
 
     /// <summary>
-    /// A replica gets version 3 only when its volume wants three copies. An older agent would serve while the record calls a copy InSync
+    /// A replica has version 3 only while its volume wants three copies. An older agent would serve while the record calls a copy InSync
     /// that it knows nothing of.
     /// </summary>
     public const int TwoCopiesVersion = 2;

@@ -131,7 +131,8 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
                 uncertain = true;
                 Remember(record);
             }
-            else if (expectsRemoval && record.Secondary.Length == 0 && current is { Secondary.Length: > 0 })
+            else if ((expectsRemoval && record.Secondary.Length == 0 && current is { Secondary.Length: > 0 })
+                || (!uncertain && record.Revision > current?.Revision && current.OtherSecondaries.Count > 0))
             {
                 Remember(record);
             }

@@ -61,12 +61,12 @@ internal sealed class PrimaryState(long lengthBytes, OwnedTasks tasks, IReplicat
     /// <summary>Completes at the next change. Read it before <see cref="State"/> to miss none.</summary>
     public Task Changed => Volatile.Read(ref changed).Task;
 
-    /// <summary>Completes when a request or a call needs the primary to serve alone. Each attach resets it.</summary>
+    /// <summary>Completes when a request or a call needs the primary to go on without a peer. Each attach resets it.</summary>
     public Task Demanded => Volatile.Read(ref demanded).Task;
 
     public void Demand()
     {
-        if (State != ServeState.Replicating)
+        if (State != ServeState.Replicating || mayBeReplaced)
         {
             Volatile.Read(ref demanded).TrySetResult();
         }

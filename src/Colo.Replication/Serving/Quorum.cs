@@ -161,8 +161,8 @@ internal interface IQuorumOwner
     /// <summary>The owner must call <see cref="QuorumRequest.Finish"/>, now or later.</summary>
     void HandleFailedOrLate(QuorumRequest request);
 
-    /// <summary>Called at once if one of several peers fails. The owner must end that peer. The request waits for this.</summary>
-    void HandleFailureOf(PeerReplica peer, QuorumRequest request, BlockStatus status);
+    /// <summary>Called at once if one of several peers fails. The request waits for its <see cref="PeerReplica.Excused"/>.</summary>
+    Task<bool> HandleFailureOfAsync(PeerReplica peer, QuorumRequest request, BlockStatus status);
 
     /// <summary>Executes a change that the secondary has not confirmed. The primary has stored the loss of that secondary.</summary>
     ValueTask<BlockStatus> RepeatAsync(QuorumRequest request);

@@ -79,9 +79,9 @@ internal sealed partial class QuorumRequest
         /// <summary>The failure counts only if the primary loses all its peers.</summary>
         private async Task AwaitExcuseAsync(BlockStatus failure, Action<BlockStatus> next)
         {
-            PeerReplica peer = Peer!;
-            request.RunOrStop(() => request.quorum.Owner.HandleFailureOf(peer, request, failure));
-            bool isExcused = await peer.Excused.Task;
+            Task<bool> excused = Peer!.Excused.Task;
+            request.RunOrStop(() => excused = request.quorum.Owner.HandleFailureOfAsync(Peer, request, failure));
+            bool isExcused = await excused;
             request.RunOrStop(() => next(isExcused ? BlockStatus.Ok : failure));
         }
     }

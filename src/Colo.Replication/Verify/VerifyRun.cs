@@ -274,7 +274,7 @@ internal sealed class VerifyRun(
         }
 
         AddDifference(block);
-        if (peers.Length == 1 && Theirs.Saver.SkipsAtLimit(block.Length))
+        if (Theirs.Saver.SkipsAtLimit(block.Length))
         {
             return;
         }
@@ -287,19 +287,28 @@ internal sealed class VerifyRun(
         await SaveAndRepairAsync(block, own, remote);
     }
 
-    /// <summary>Unless a third copy decides, the secondary's content is overwritten only after it was saved.</summary>
+    /// <summary>Nothing proves which content is right. So the version that loses is overwritten only after it was saved.</summary>
     private async Task SaveAndRepairAsync(BlockRange range, byte[] own, byte[] remote)
     {
         Context.Tasks.Assert(disk.IsLocked(range), "a difference counts as damage only while no write to it is in flight");
 
         // Linux returns older content after a failed writeback, and reports that only to a flush.
         (await disk.Watched.WaitAsync(disk.Device.FlushAsync())).Require("a flush of the primary disk");
-        await vote.DecideAsync(Secondary, range, own, remote, Stopped);
-        if (disk.DifferencesAt(range.Offset, own, remote) is var undecided
-            && (undecided is [] || await Theirs.Saver.TrySaveAsync(undecided)))
+        List<int> outvoted = await vote.DecideAsync(Secondary, range, own, remote, Stopped);
+        if (!await Theirs.Saver.TrySaveAsync(disk.DifferencesAt(range.Offset, own, remote)))
         {
-            await NoteAndRepairAsync(range);
+            return;
         }
+
+        foreach (int at in outvoted)
+        {
+            if (!await repair.WriteBackAsync(Secondary, range.Offset + at, own.AsMemory(at, GrainBytes)))
+            {
+                throw new ReplicationException(ReplicationFault.Failed, $"copying {range} from {Secondary.Link.PeerNode} failed");
+            }
+        }
+
+        await NoteAndRepairAsync(range);
     }
 
     /// <summary>Compares a block without checksums, grain by grain.</summary>

@@ -10,40 +10,35 @@ internal sealed class Vote(PrimaryContext context, ReadRepair repair, PeerReplic
 
     private readonly SortedDictionary<string, long> outvotedBytes = new(StringComparer.Ordinal);
 
-    /// <summary>A verify has made two copies equal there, so their agreement proves nothing.</summary>
-    private HashSet<long>? undecided;
-
     public string? Summary => outvotedBytes.Count == 0 ? null : "two equal copies outvoted "
         + string.Join(" and ", outvotedBytes.Select(loser => $"{new ByteQuantity(loser.Value).ToDisplayString()} on {loser.Key}"));
 
     /// <summary>
-    /// Gives both buffers the version of the majority, if a block has one. It repairs the primary's disk, and the caller the peer's.
+    /// Swaps the blocks in which the peer has the majority, so that the first buffer has the versions that stay. Returns their offsets.
+    /// The caller must still save the losers. The third copy may have been made from a disk that was wrong already.
     /// </summary>
-    public async Task DecideAsync(PeerReplica compared, BlockRange range, byte[] own, byte[] remote, CancellationToken token)
+    public async Task<List<int>> DecideAsync(PeerReplica compared, BlockRange range, byte[] own, byte[] remote, CancellationToken token)
     {
-        if (peers.Length == 1)
+        List<int> swapped = [];
+        foreach (int at in peers.Length > 1 ? SavedBlock.Differences(own, remote).ToArray() : [])
         {
-            return;
-        }
-
-        undecided ??= [.. (await context.Options.SavedBlocks.ReadAllAsync()).Where(b => b.SnapshotId is null).Select(b => b.Range.Offset)];
-        foreach (int at in SavedBlock.Differences(own, remote).ToArray())
-        {
-            (Memory<byte> ours, Memory<byte> theirs) = (own.AsMemory(at, BlockBytes), remote.AsMemory(at, BlockBytes));
-            BlockRange block = new(range.Offset + at, BlockBytes);
-            byte[] third = undecided.Contains(block.Offset) ? [] : (await ReadThirdAsync(compared, block, token))?.Content ?? [];
-            bool isOursRight = ours.Span.SequenceEqual(third);
-            if (isOursRight || (theirs.Span.SequenceEqual(third) && await repair.WriteBackAsync(compared, block.Offset, theirs)))
+            (byte[] ours, byte[] theirs) = (own[at..(at + BlockBytes)], remote[at..(at + BlockBytes)]);
+            byte[] third = (await ReadThirdAsync(compared, new(range.Offset + at, BlockBytes), token))?.Content ?? [];
+            string? loser = third.SequenceEqual(ours) ? compared.Link.PeerNode : third.SequenceEqual(theirs) ? context.Options.Node : null;
+            if (loser is not null)
             {
-                third.CopyTo(isOursRight ? theirs : ours);
-                string loser = isOursRight ? compared.Link.PeerNode : context.Options.Node;
                 outvotedBytes[loser] = outvotedBytes.GetValueOrDefault(loser) + BlockBytes;
             }
-            else
+
+            if (third.SequenceEqual(theirs))
             {
-                undecided.Add(block.Offset);
+                theirs.CopyTo(own, at);
+                ours.CopyTo(remote, at);
+                swapped.Add(at);
             }
         }
+
+        return swapped;
     }
 
     /// <summary>For a block that neither of the two can read. True if the primary's disk has it again.</summary>

@@ -13,7 +13,7 @@ public class ThreeCopiesTests
 
     [Theory]
     [InlineData("b", "c")]
-    [InlineData("c", "b")]
+    [InlineData("c", "b", Traits = ["Run", "rare"])]
     public async Task A_copy_that_was_away_gets_only_what_changed_and_the_other_stays_in_sync(string lost, string kept)
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -31,11 +31,12 @@ public class ThreeCopiesTests
 
     [Theory]
     [InlineData("b", "c")]
-    [InlineData("c", "b")]
+    [InlineData("c", "b", Traits = ["Run", "rare"])]
     public async Task After_a_failover_under_load_the_survivor_and_the_former_primary_become_equal_without_a_full_pass(
         string promoted, string survivor)
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
+        await Guest.WriteAsync(trio.GuestUri, 0, "0", "8M");
         await using GuestWriter writer = GuestWriter.Start(trio.GuestUri, new() { Reconnect = false, Workers = 8 });
         await writer.WaitForWritesAsync(100);
         await trio.A.KillAsync();
@@ -51,7 +52,7 @@ public class ThreeCopiesTests
         await reader.VerifyAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task With_one_copy_away_the_other_takes_over_with_every_write_and_the_absent_one_is_compared()
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -83,7 +84,7 @@ public class ThreeCopiesTests
         await trio.ExpectEqualDisksAsync();
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task A_restarted_primary_rejoins_the_copy_that_answers_and_the_other_gets_only_what_changed()
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -99,7 +100,37 @@ public class ThreeCopiesTests
         await trio.ExpectEqualDisksAsync();
     }
 
-    [Fact]
+    [Theory]
+    [InlineData("c", "b", "a")]
+    [InlineData("b", "a", "c", Traits = ["Run", "rare"])]
+    public async Task Agents_that_stop_one_by_one_leave_all_copies_in_sync_and_none_needs_a_full_pass(params string[] order)
+    {
+        await using AgentTrio trio = await AgentTrio.StartAsync();
+        foreach (string node in order)
+        {
+            (await trio.On(node).TerminateAsync()).ShouldBe(0);
+        }
+
+        trio.Record.Candidates.Count.ShouldBe(2);
+        await Task.WhenAll(order.Select(node => trio.On(node).StartAsync()));
+        await Guest.WriteAsync(trio.GuestUri, 0x22, "9M", "64k");
+        (await trio.AttachAsync(trio.Record.OtherSecondaries[0].Node)).ShouldBeLessThan(1 << 20);
+
+        await trio.ExpectEqualDisksAsync();
+    }
+
+    [Fact, Trait("Run", "rare")]
+    public async Task A_stopped_copy_becomes_stale_with_the_next_read()
+    {
+        await using AgentTrio trio = await AgentTrio.StartAsync();
+        await trio.B.TerminateAsync();
+
+        await Guest.ExpectAsync(trio.GuestUri, 0x11, "0", "64k");
+
+        await trio.UntilInSyncAsync("c");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task A_copy_that_was_removed_from_the_record_is_detached_and_the_other_stays_in_sync()
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -114,7 +145,7 @@ public class ThreeCopiesTests
         await Guest.ExpectDiskAsync(trio.B.DiskPath(Uid), 0x11, "0", "64k");
     }
 
-    [Fact]
+    [Fact, Trait("Run", "rare")]
     public async Task Only_a_replica_that_wants_three_copies_gets_the_state_version_that_older_agents_reject()
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -122,6 +153,9 @@ public class ThreeCopiesTests
         new[] { trio.B, trio.C }.Select(
             agent => new StoredReplicaFile(Path.Combine(agent.PoolDirectory, Uid, "replica.state")).Read()!.Version)
             .ShouldBe([2, 3]);
+
+        await trio.C.Client.PrepareAsync(Request(Uid, 1, Role.Secondary));
+        new StoredReplicaFile(Path.Combine(trio.C.PoolDirectory, Uid, "replica.state")).Read()!.Version.ShouldBe(2);
     }
 
     [Fact]
@@ -144,8 +178,8 @@ public class ThreeCopiesTests
 
     [Theory]
     [InlineData("a")]
-    [InlineData("b")]
-    [InlineData("c")]
+    [InlineData("b", Traits = ["Run", "rare"])]
+    [InlineData("c", Traits = ["Run", "rare"])]
     public async Task Two_equal_copies_outvote_a_third_whose_checksum_fits_its_wrong_block(string wrong)
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -154,12 +188,26 @@ public class ThreeCopiesTests
         VerifyReport report = await SilentDamage.VerifyAsync(trio.A, Uid);
 
         (report.State, report.Message).ShouldBe((VerifyState.Completed, $"two equal copies outvoted 4.0 KiB on {wrong}"));
-        (await trio.A.StatusAsync(Uid)).SavedBlocks.Blocks.ShouldBe(0);
+        (await trio.A.StatusAsync(Uid)).SavedBlocks.Blocks.ShouldBe(1);
         await trio.ExpectEqualDisksAsync();
         await Guest.ExpectAsync(trio.GuestUri, 0x11, "0", "8M");
     }
 
     [Fact]
+    public async Task A_user_can_bring_back_the_version_that_two_wrong_copies_have_outvoted()
+    {
+        await using AgentTrio trio = await AgentTrio.StartAsync();
+        await ChangeUnnoticedAsync(trio.A, 0);
+        await ChangeUnnoticedAsync(trio.C, 0);
+        await SilentDamage.VerifyAsync(trio.A, Uid);
+
+        (await SilentDamage.VerifyAsync(trio.A, Uid, BlockChoice.Other)).State.ShouldBe(VerifyState.Completed);
+
+        await trio.ExpectEqualDisksAsync();
+        await Guest.ExpectAsync(trio.GuestUri, 0x11, "0", "8M");
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task If_all_three_copies_differ_both_other_versions_are_saved_until_a_user_chooses()
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();

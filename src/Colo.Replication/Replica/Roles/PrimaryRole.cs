@@ -58,6 +58,10 @@ public sealed partial class PrimaryRole
 
     internal LayeredDisk Disk => storage.File;
 
+    /// <summary>The partner changes without a call. A closed replica reports the one in its spec.</summary>
+    internal StoredReplica WithPartner(StoredReplica known) =>
+        known.Peers is null ? known : known with { Spec = known.Spec with { Peer = Partner } };
+
     public VolumeCounters Counters => new(this, guest.Latencies(), observer.Errors, links.Latencies, observer.Pauses)
     {
         VerifyDifferentBytes = replica.VerifyDifferentBytes,
