@@ -41,7 +41,7 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
 
         await Cluster["a"].KillAsync();
 
-        await Cluster.StatusIsAsync("v", "term", "2");
+        await Eventually.TrueAsync(async () => (await PairAsync()).Primary != Cluster.Node("a"), "another node is the primary");
         await guest.WaitForWritesAsync(20);
         await Cluster.StatusIsAsync("v", "copiesInSync", "2");
         await Cluster.PhaseAsync("v", "Protected");
@@ -94,10 +94,7 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
 
         await User.DeleteAsync("monday");
         await User.GoneAsync("monday");
-        await Cluster.Admin.OutputAsync("annotate", "-n", Cluster.Namespace, "rvol/v", $"colo.dev/switchover={Cluster.Node("c")}");
-        await Cluster.StatusIsAsync("v", "currentPrimary", Cluster.Node("c"));
-        await Cluster.StatusIsAsync("v", "copiesInSync", "3");
-        await Cluster.PhaseAsync("v", "Protected");
+        await SwitchOverAsync("c");
         RevertStatus answer = await User.RevertAsync("tuesday");
         answer.Done.ShouldBeTrue(answer.Message);
         await User.FilledAsync("v");
@@ -137,8 +134,24 @@ public sealed class ThreeCopiesTests(KubeApiServerFixture kube) : ClusterTest(ku
 
     private async Task CreateAsync()
     {
-        await ProtectedVolumeAsync($"replicas: 3, {WithPrimaryOn("a")}");
+        (string primary, _) = await ProtectedVolumeAsync($"replicas: 3, {WithPrimaryOn("a")}");
         await Cluster.StatusIsAsync("v", "copiesInSync", "3");
+
+        // The placement does not wait for an agent that is slow to answer its first call.
+        if (primary != Cluster.Node("a"))
+        {
+            await SwitchOverAsync("a");
+        }
+    }
+
+    private async Task SwitchOverAsync(string letter)
+    {
+        await Cluster.Admin.OutputAsync(
+            "annotate", "--overwrite", "-n", Cluster.Namespace, "rvol/v", $"colo.dev/switchover={Cluster.Node(letter)}");
+        await Cluster.StatusIsAsync("v", "currentPrimary", Cluster.Node(letter));
+        await Cluster.EventAsync("v", "SwitchedOver");
+        await Eventually.TrueAsync(
+            async () => await Cluster.ConditionAsync("v", "FullyReplicated", "status") == "True", "all copies are in sync again");
     }
 
     private async Task<GuestWriter> StartVolumeAsync()

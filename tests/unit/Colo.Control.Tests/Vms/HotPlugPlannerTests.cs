@@ -91,7 +91,7 @@ public sealed class HotPlugPlannerTests
         VmInput apart = wanted with { WantedDisks = [.. Running.Disks, Seen("swap") with { Secondary = "c" }] };
 
         VmPlanner.Plan(apart).Phase.ShouldBe(VmPhase.Protected);
-        PendingChanges.Describe(apart)!.Message.ShouldContain("not yet in sync on both nodes");
+        PendingChanges.Describe(apart)!.Message.ShouldContain("not yet in sync on two nodes");
         Step(wanted).Record.Machine!.Disks[^1].ShouldSatisfyAllConditions(disk => (disk.Name, disk.Slot).ShouldBe(("swap", 3)));
     }
 
