@@ -50,6 +50,36 @@ tests:
         exp_samples:
           - labels: '{alertname="ColoFailoverFailed"}'
             value: 1
+  - name: ColoVolumeLacksCopy fires for two of three copies
+    interval: 1m
+    input_series:
+      - {series: 'up{job="colo-operator"}', values: 1x40}
+      - {series: 'colo_volume_info{namespace="vms",volume="db"}', values: 1x40}
+      - {series: 'colo_volume_spec_replicas{namespace="vms",volume="db"}', values: 3x40}
+      - {series: 'colo_volume_copies_in_sync{namespace="vms",volume="db"}', values: 2x40}
+    promql_expr_test:
+      - expr: count by (volume) (ALERTS{alertname="ColoVolumeLacksCopy",alertstate="firing"})
+        eval_time: 31m
+        exp_samples: [{labels: '{volume="db"}', value: 1}]
+
+  - name: ColoVolumeLacksCopy does not fire for a reboot, a pair, or a volume that cannot fail over
+    interval: 1m
+    input_series:
+      - {series: 'up{job="colo-operator"}', values: 1x40}
+      - {series: 'colo_volume_info{namespace="vms",volume="rebooted"}', values: 1x40}
+      - {series: 'colo_volume_spec_replicas{namespace="vms",volume="rebooted"}', values: 3x40}
+      - {series: 'colo_volume_copies_in_sync{namespace="vms",volume="rebooted"}', values: 2x20 3x20}
+      - {series: 'colo_volume_info{namespace="vms",volume="pair"}', values: 1x40}
+      - {series: 'colo_volume_spec_replicas{namespace="vms",volume="pair"}', values: 2x40}
+      - {series: 'colo_volume_copies_in_sync{namespace="vms",volume="pair"}', values: 2x40}
+      - {series: 'colo_volume_info{namespace="vms",volume="alone"}', values: 1x40}
+      - {series: 'colo_volume_spec_replicas{namespace="vms",volume="alone"}', values: 3x40}
+      - {series: 'colo_volume_copies_in_sync{namespace="vms",volume="alone"}', values: 1x40}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertname="ColoVolumeLacksCopy",alertstate="firing"}[40m])
+        eval_time: 40m
+        exp_samples: []
+
   - name: ColoVolumeNotProtected does not fire for a pair, nor while its nodes change places
     interval: 30s
     input_series:
