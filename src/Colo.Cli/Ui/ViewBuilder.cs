@@ -35,7 +35,8 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         {
             string[] targets = [.. status.Candidates().Where(node => node != status.NextSecondary).Order(StringComparer.Ordinal)];
             actions.AddRange(targets.Select(node => new ActionView(
-                targets.Length > 1 ? $"Switch over to {node}" : "Switch over", complete(["switchover", name, $"--to={node}"], @namespace))));
+                targets.Length > 1 ? $"Switch over to {node}" : "Switch over",
+                complete(["switchover", name, $"--to={node}"], @namespace))));
         }
 
         return new(

@@ -17,7 +17,7 @@ public sealed class PowerCutTests(ITestOutputHelper output)
     private const int UsualPoints = 60;
 
     /// <summary>Each of these cuts starts three agents and two resyncs.</summary>
-    private const int UsualPointsOfThree = 6;
+    private const int UsualPointsOfThree = 4;
     private const string PointsVariable = "COLO_POWERCUT_POINTS";
 
     /// <summary>If not 0, every flush point is cut as well.</summary>

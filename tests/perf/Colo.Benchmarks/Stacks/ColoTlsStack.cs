@@ -15,7 +15,8 @@ internal sealed class ColoTlsStack(string name, ColoLocal local, IReadOnlyDictio
 
     public NbdTarget Target { get; } = new(local.GuestSocket, local.GuestExport);
 
-    public IReadOnlyList<int> ServerPids => [local.AgentPid(local.Primary), .. local.Record.Secondaries.Select(copy => local.AgentPid(copy.Node))];
+    public IReadOnlyList<int> ServerPids =>
+        [local.AgentPid(local.Primary), .. local.Record.Secondaries.Select(copy => local.AgentPid(copy.Node))];
 
     public required long LengthBytes { get; init; }
 
