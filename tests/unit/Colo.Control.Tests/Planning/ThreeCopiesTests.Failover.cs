@@ -171,7 +171,9 @@ public sealed partial class ThreeCopiesTests
     public void The_sync_point_of_a_former_peer_counts_only_for_its_generation(string content, bool descends) => Rebuild.Descends(
         A with
         {
-            Content = "g3", FormerContents = ["g2", "g1"], FormerPeers = [new() { Node = "node-c", SyncPoint = 1, Content = content }],
+            Content = "g3",
+            FormerContents = ["g2", "g1"],
+            FormerPeers = [new() { Node = "node-c", SyncPoint = 1, Content = content }],
         },
         LoneC with { Content = "g2", FormerContents = ["g1"], ContentSyncPoint = 5 }).ShouldBe(descends);
 }
