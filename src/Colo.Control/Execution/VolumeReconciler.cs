@@ -423,6 +423,16 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             // The primary may have returned since the plan.
             if (seen.Record is { } record && now.FirstOrDefault(r => r.Node == record.Primary) is { } primary)
             {
+                // A slow copy that cannot take over must not delay the failover to one that can.
+                bool hasFailedSince = (primary.SilentFor > timeout && primary.SilentFor - timeout < time.GetElapsedTime(start))
+                    || (primary is { State: ReplicaState.Faulted, IsClosing: false }
+                        && seen.StatusOf(primary.Node) is { State: not ReplicaState.Faulted });
+                if (hasFailedSince && record.Candidates.Count > 0 && record.ReplicatesTo(node) && !record.IsInSync(node))
+                {
+                    await call.CancelAsync();
+                    return await AbandonedAsync(work, $"the primary on {primary.Node} has failed during the call");
+                }
+
                 IEnumerable<VolumeAction?> reminders =
                     now.Where(r => record.IsInSync(r.Node)).Select(secondary => FailoverSteps.ReminderFor(record, primary, secondary));
                 RemindIfDue(reminders.FirstOrDefault(reminder => reminder is not null), request, decision, token);

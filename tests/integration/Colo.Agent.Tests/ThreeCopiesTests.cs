@@ -11,9 +11,9 @@ public class ThreeCopiesTests
 {
     private const int BlockBytes = 4096;
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData("b", "c")]
-    [InlineData("c", "b", Traits = ["Run", "rare"])]
+    [InlineData("c", "b")]
     public async Task A_copy_that_was_away_gets_only_what_changed_and_the_other_stays_in_sync(string lost, string kept)
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -31,7 +31,7 @@ public class ThreeCopiesTests
 
     [Theory]
     [InlineData("b", "c")]
-    [InlineData("c", "b", Traits = ["Run", "rare"])]
+    [InlineData("c", "b")]
     public async Task After_a_failover_under_load_the_survivor_and_the_former_primary_become_equal_without_a_full_pass(
         string promoted, string survivor)
     {
@@ -100,9 +100,9 @@ public class ThreeCopiesTests
         await trio.ExpectEqualDisksAsync();
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData("c", "b", "a")]
-    [InlineData("b", "a", "c", Traits = ["Run", "rare"])]
+    [InlineData("b", "a", "c")]
     public async Task Agents_that_stop_one_by_one_leave_all_copies_in_sync_and_none_needs_a_full_pass(params string[] order)
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
@@ -176,10 +176,10 @@ public class ThreeCopiesTests
         await Guest.ExpectDiskAsync(trio.B.DiskPath(Uid), 0x11, "0", "8M");
     }
 
-    [Theory]
+    [Theory, Trait("Run", "rare")]
     [InlineData("a")]
-    [InlineData("b", Traits = ["Run", "rare"])]
-    [InlineData("c", Traits = ["Run", "rare"])]
+    [InlineData("b")]
+    [InlineData("c")]
     public async Task Two_equal_copies_outvote_a_third_whose_checksum_fits_its_wrong_block(string wrong)
     {
         await using AgentTrio trio = await AgentTrio.StartAsync();
