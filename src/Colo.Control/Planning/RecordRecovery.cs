@@ -393,9 +393,13 @@ internal static class RecordRecovery
 
         // With several secondaries, the primary may be giving up its partner for another copy, which stays InSync.
         isReportCurrent &= primary.Peers.Count < 2 || (!primary.Suspended && primary.PeerOf(primary.PeerNode ?? "") is { Complete: true });
-        return replicas.Where(r => r.Node == primary.PeerNode && r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term)
-            .FirstOrDefault(
-                r => (isReportCurrent && primary.RecordedSecondary == SecondaryState.InSync) || WaitsWithSameContent(primary, r));
+        return replicas.Where(r => r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term)
+            .Where(r => (r.Node == primary.PeerNode && isReportCurrent && primary.RecordedSecondary == SecondaryState.InSync)
+                || (MayBePeer(r.Node) && WaitsWithSameContent(primary, r)))
+            .MinBy(r => (r.RiskOfLoss, r.Node != primary.PeerNode));
+
+        // A copy on another node may be a clone of a secondary.
+        bool MayBePeer(string node) => node == primary.PeerNode || primary.FormerPeers.Any(peer => peer.Node == node);
     }
 
     /// <summary>Equal generations prove InSync, because a primary begins a new one before it serves degraded.</summary>

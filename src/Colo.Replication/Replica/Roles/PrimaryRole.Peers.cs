@@ -5,10 +5,16 @@ namespace Colo.Replication;
 // The status of each secondary.
 public sealed partial class PrimaryRole
 {
-    /// <summary>The first attached copy, or the one that the control plane has named last.</summary>
-    private PeerSpec? Partner => metadata.Current is var known && replica.Peers.FirstOrDefault() is { } first
-        ? known.KnownPeers.FirstOrDefault(peer => peer.Node == first.Node) ?? known.Spec.Peer
-        : known.Spec.Peer;
+    /// <summary>The first attached copy, or one that can be rejoined, or the one that the control plane has named last.</summary>
+    private PeerSpec? Partner
+    {
+        get
+        {
+            string? attached = replica.Peers.FirstOrDefault()?.Node;
+            return metadata.Current.KnownPeers.FirstOrDefault(peer => attached is not null ? peer.Node == attached
+                : replica.Record?.IsInSync(peer.Node) ?? peer.Node == replica.Lineage.PeerNode) ?? metadata.Current.Spec.Peer;
+        }
+    }
 
     /// <summary>A leaving copy counts, because a new connection must wait until it has left.</summary>
     private bool IsAttached(string node) =>
