@@ -11,7 +11,7 @@ namespace Colo.Simulation.Mutants;
 internal static class Planted
 {
     public static IReadOnlyDictionary<string, Func<Mutant>> All { get; } = new SortedDictionary<string,
-    Func<Mutant>>(StringComparer.Ordinal)
+    Func<Mutant>>(ThreeCopies.All.ToDictionary(), StringComparer.Ordinal)
     {
         ["secondary-switches-late"] = () => new SnapshotBugs.SecondarySwitchesLate(),
         ["earlier-snapshot-recorded"] = () => new SnapshotBugs.EarlierSnapshotRecorded(),
