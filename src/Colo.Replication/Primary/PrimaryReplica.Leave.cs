@@ -62,14 +62,9 @@ public sealed partial class PrimaryReplica
                 return;
             }
 
-            RequireRecorded(await records.KeepOnlyAsync(node, kept.Stopped), node);
-            if (!records.IsInSync(node))
-            {
-                throw Refused("the record no longer says InSync");
-            }
-
+            RequireKept(await records.KeepOnlyAsync(node, kept.Stopped));
             await WhileLineageRestsAsync(kept, () => BeginGenerationWithAsync(kept), kept.Stopped);
-            RequireRecorded(await records.SetContentAsync(node, Lineage.Copies[0].Content.ToString(), kept.Stopped), node);
+            RequireKept(await records.SetContentAsync(node, Lineage.Copies[0].Content.ToString(), kept.Stopped));
         }
         catch (Exception e) when (!OwnedTasks.IsBug(e))
         {
@@ -83,6 +78,16 @@ public sealed partial class PrimaryReplica
         // The change of the state also wakes the reads.
         peers.ExcuseLeaving(kept);
         serve.TryChange([ServeState.Replicating], ServeState.Replicating, $"with {node}. {reason}");
+
+        // The record may have been rebuilt or edited meanwhile.
+        void RequireKept(RecordOutcome outcome)
+        {
+            RequireRecorded(outcome, node);
+            if (!records.IsInSync(node))
+            {
+                throw Refused("the record no longer says InSync");
+            }
+        }
     }
 
     private async Task BeginGenerationWithAsync(PeerReplica kept)

@@ -124,6 +124,7 @@ public sealed class SeedRangeTests
     [InlineData(90294)]
     [InlineData(90394)]
     [InlineData(90994)]
+    [InlineData(3_020_009)]
     [InlineData(3_050_004)]
     [InlineData(3_060_019)]
     public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();

@@ -94,11 +94,22 @@ internal sealed class ClearingChecks(SimWorld world)
         }
     }
 
-    /// <summary>Called before the journal is replaced. Both disks must be durably equal outside it.</summary>
+    /// <summary>Called before the journal is replaced. All disks in sync must be durably equal outside it.</summary>
     public void Keeps(Machine machine, BlockRange[] journal)
     {
-        if (machine is not { Agent.Volume.Primary.Replica.ServeState: ServeState.Replicating, Lineage.Record: { Base.IsNone: true } record }
-            || world.Machine(record.PeerNode) is not { IsRunning: true, HasLostWrites: false, State.Spec.Role: Role.Secondary } peer
+        foreach (string node in machine.Lineage?.Record.PeerNodes ?? [])
+        {
+            if (machine.Agent?.Volume.Primary?.Replica.Peers.Any(peer => peer.Node == node) == true)
+            {
+                Keeps(machine, world.Machine(node), journal);
+            }
+        }
+    }
+
+    private void Keeps(Machine machine, Machine peer, BlockRange[] journal)
+    {
+        if (machine is not { Agent.Volume.Primary.Replica.ServeState: ServeState.Replicating, Lineage.Record.Base.IsNone: true }
+            || peer is not { IsRunning: true, HasLostWrites: false, State.Spec.Role: Role.Secondary }
             || !EqualCopies.AreComparable(world, machine, peer))
         {
             return;

@@ -50,6 +50,12 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             violated(new("8 only an InSync secondary is promoted", $"{before} became {now}"));
         }
 
+        if (now.Term > before.Term && replaced == before
+            && now.Candidates.Any(node => node != before.Primary && (!before.IsInSync(node) || now.RollbackTerm == now.Term)))
+        {
+            violated(new("8 a takeover adds no copy in sync, and keeps none if it discards writes", $"{before} became {now}"));
+        }
+
         // The guest often overwrites the lost sectors before it reads them.
         if (world.Profile.HasSingleLoss && now.Term == before.Term && world.Machine(now.Primary).Lineage is { Record.MayMissWrites: true }
             && before.SecondaryState == SecondaryState.InSync && now.SecondaryState != SecondaryState.InSync)

@@ -27,13 +27,13 @@ internal static class ThreeCopies
             (expected.Candidates.Count, next.Candidates.Count) is (2, 0) ? expected.WithoutCandidates(expected.Candidates[1]) : next),
         ["primary-removes-a-copy"] = () => OnUpdates((expected, next) =>
             (expected.Candidates.Count, next.Candidates.Count) is (2, 1) ? next with { OtherSecondaries = [] } : next),
-        ["others-in-sync-after-force"] = () => new ForceKeepsCandidates { FirstSeed = Mixed },
+        ["takeover-adds-a-copy-in-sync"] = () => new TakeoverAddsCandidate { FirstSeed = Losses },
         ["generation-kept-after-leaving"] = () => new GenerationKept { FirstSeed = Losses },
         ["absent-copy-starts-the-map"] = () => new AbsenceStartsMap { FirstSeed = Losses },
         ["survivors-taken-as-equal"] = () => new Bug
         {
             FirstSeed = Outages,
-            Link = (link, _) => new MisreadLineage(link, report => report.Journal is null ? report : report with { Journal = [] }),
+            Link = (link, _) => new MisreadLineage(link, report => report with { Journal = report.Journal is null ? null : [] }),
         },
         ["absence-not-marked"] = () => OnAbsence(Losses, (_, absence, _) => absence.Changed.ClearAll()),
         ["absence-forgotten"] = () => OnAbsence(Outages, (all, absence, _) => all.End(absence.Node)),
@@ -86,10 +86,10 @@ internal static class ThreeCopies
         });
     }
 
-    private sealed class ForceKeepsCandidates : Mutant
+    private sealed class TakeoverAddsCandidate : Mutant
     {
         public override IVolumeRecordStore Wrap(IVolumeRecordStore record) => new WrappedUpdates(record, (old, next, send) => send(
-            next.RollbackTerm > old.Term && next.OtherSecondaries is [var other] ? next.WithState(other.Node, SecondaryState.InSync) : next));
+            next.Term > old.Term && next.OtherSecondaries is [var other] ? next.WithState(other.Node, SecondaryState.InSync) : next));
     }
 
     private sealed class GenerationKept : Mutant
