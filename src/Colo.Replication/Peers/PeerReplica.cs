@@ -44,6 +44,9 @@ internal sealed class PeerReplica(IReplicationLink link, ResyncDecision decision
     /// <summary>It may have lost every write since its previous flush. Linux reports that once and drops the pages.</summary>
     public bool HasFailedFlush { get; set; }
 
+    /// <summary>The record has called it InSync during this attach.</summary>
+    public bool WasRecordedInSync { get; set; }
+
     /// <summary>The generation that names a further peer's disk until its resync has ended.</summary>
     public GenerationId? ResyncedFrom { get; set; }
 

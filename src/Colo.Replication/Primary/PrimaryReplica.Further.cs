@@ -19,6 +19,7 @@ public sealed partial class PrimaryReplica
     {
         string node = link.PeerNode;
         PeerReplica partner = peers.On(node) is null ? RequirePartner() : throw Refused("a secondary is already attached. Detach it first");
+        partner.WasRecordedInSync = true;
         RequireCompatible(link);
         await RequireNamedAsync(node, token);
         LineageReport report = await link.ReadLineageAsync(token) ?? throw Refused($"{node} tracks no generations");
@@ -152,6 +153,7 @@ public sealed partial class PrimaryReplica
         Array.ForEach(needsVerify ? peers.Beside(peer) : [], each => each.IsVerified = false);
         tasks.Assert(Lineage.PeerNodes.Contains(node) || peer.IsGone, "a primary stores a further peer before the record says InSync");
         RequireRecorded(await records.SetInSyncAsync(node, Lineage.Current.ToString(), peer.Stopped), node);
+        peer.WasRecordedInSync = true;
         failedResync.Forget(node);
     }
 

@@ -152,7 +152,8 @@ public sealed partial class PrimaryReplica
 
     private async Task PollRecordAsync()
     {
-        PeerReplica[] recorded = [.. peers.All.Where(peer => records.IsInSync(peer.Link.PeerNode))];
+        // An update for another peer may have read the change before this poll.
+        PeerReplica[] recorded = [.. peers.All.Where(peer => peer.WasRecordedInSync || records.IsInSync(peer.Link.PeerNode))];
         if (await records.PollAsync(WantsSingleCopy, tasks.Closing) == RecordOutcome.Superseded)
         {
             Fence($"the record names {records.Primary}");

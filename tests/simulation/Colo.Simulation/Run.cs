@@ -233,7 +233,8 @@ internal sealed class Run
             int differing = Enumerable.Range(0, one.Length).FirstOrDefault(s => one[s] != other[s], -1);
             if (differing >= 0)
             {
-                world.Violated(new("9 the replicas are equal", $"sector {differing} holds {one[differing]}, and {other[differing]} on {copy.Node}"));
+                world.Violated(new(
+                    "9 the replicas are equal", $"sector {differing} holds {one[differing]}, and {other[differing]} on {copy.Node}"));
                 return;
             }
 

@@ -77,7 +77,7 @@ internal sealed class AcknowledgementChecks(SimWorld world)
 
             world.Coverage.Count("check:35 acknowledged by a copy in sync");
             if (Enumerable.Range((int)(range.Offset / Medium.SectorBytes), (int)(range.Length / Medium.SectorBytes))
-                .Any(sector => !disk!.IsWrittenSince(sector, writes) && !disk.Sector(sector).SequenceEqual(parts.Machine.Medium!.Sector(sector))))
+                .Any(s => !disk!.IsWrittenSince(s, writes) && !disk.Sector(s).SequenceEqual(parts.Machine.Medium!.Sector(s))))
             {
                 world.Violated(new(
                     "35 a copy in sync has every acknowledged write",

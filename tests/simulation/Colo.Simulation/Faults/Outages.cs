@@ -54,7 +54,8 @@ internal sealed class Outages(SimWorld world, SimProcess user, Func<bool> isProt
             // After the longer time the activity log has cooled, so only the absence names the missed writes.
             await user.Time.DelayAsync(dice.Between(TimeSpan.Zero, TimeSpan.FromSeconds(dice.Pick([1, 25]))));
             TimeSpan lasts = dice.Between(TimeSpan.FromMilliseconds(50), TimeSpan.FromSeconds(dice.Pick([1, 10, 40])));
-            Fault fault = new(number, dice.Pick(Kinds), dice.Pick(world.Profile.Nodes), TimeSpan.FromMilliseconds(dice.Below(20)), lasts, 1);
+            (FaultKind kind, string node) = (dice.Pick(Kinds), dice.Pick(world.Profile.Nodes));
+            Fault fault = new(number, kind, node, TimeSpan.FromMilliseconds(dice.Below(20)), lasts, 1);
             bool forgets = fault.Node == world.Arbiter.Record!.Primary && Forgetting.Contains(fault.Kind);
             world.TermOfWholeResyncs = forgets ? world.Arbiter.Record.Term : 0;
             world.Guests.Single(guest => guest.Node == world.Arbiter.Record!.Primary).WriteBurst();

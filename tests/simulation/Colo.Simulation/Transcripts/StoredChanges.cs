@@ -27,7 +27,9 @@ internal static class StoredChanges
         next.MayMissWrites == former.MayMissWrites ? null : next.MayMissWrites ? "may lack writes" : "lacks no write",
         next.Suspects.Count > former.Suspects.Count ? "the hot extents are in doubt" : null,
         next.Suspects.Count < former.Suspects.Count ? "no extent is in doubt" : null,
-        next.FurtherPeers.Select(peer => peer.Node).Except(former.PeerNodes).FirstOrDefault() is { } node ? $"{node} is a further peer" : null);
+        next.FurtherPeers.Select(peer => peer.Node).Except(former.PeerNodes).FirstOrDefault() is { } node
+            ? $"{node} is a further peer"
+            : null);
 
     public static string Of(StoredReplica? former, StoredReplica next) => Join(
         "state: ",
