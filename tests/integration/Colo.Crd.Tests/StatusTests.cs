@@ -106,18 +106,18 @@ public sealed class StatusTests(CrdFixture crd)
     public async Task Get_shows_every_column_with_its_value()
     {
         string space = await NewVolumeAsync();
-        (await WriteStatusAsync(space, Full)).IsSuccess.ShouldBeTrue();
+        (await WriteStatusAsync(space, Full with { CopiesInSync = 1 })).IsSuccess.ShouldBeTrue();
         string[] lines = (await crd.Admin.OutputAsync("get", "rvol", "-n", space)).TrimEnd().Split('\n');
-        Cells(lines[0]).ShouldBe(["NAME", "UPDATED", "PHASE", "PRIMARY", "SECONDARY", "SYNC", "CHECKPOINT", "SIZE", "AGE"]);
+        Cells(lines[0]).ShouldBe(["NAME", "UPDATED", "PHASE", "PRIMARY", "SECONDARY", "SYNC", "COPIES", "WANTED", "CHECKPOINT", "SIZE", "AGE"]);
         string[] row = Cells(lines[1]);
-        row[..6].ShouldBe(["disk", "10h", "Protected", "node-a", "node-b", "InSync"]);
-        row[6].ShouldMatch("^[0-9]+m[0-9]*s?$");
-        row[7].ShouldBe("1Gi");
-        row[8].ShouldMatch("^[0-9]+[sm]");
+        row[..8].ShouldBe(["disk", "10h", "Protected", "node-a", "node-b", "InSync", "1", "2"]);
+        row[8].ShouldMatch("^[0-9]+m[0-9]*s?$");
+        row[9].ShouldBe("1Gi");
+        row[10].ShouldMatch("^[0-9]+[sm]");
 
         string[] wide = (await crd.Admin.OutputAsync("get", "rvol", "-n", space, "-o", "wide")).TrimEnd().Split('\n');
-        Cells(wide[0])[9..].ShouldBe(["MODE", "POOL", "TERM", "MESSAGE"]);
-        Cells(wide[1])[9..12].ShouldBe(["HighAvailability", "default", "7"]);
+        Cells(wide[0])[11..].ShouldBe(["MODE", "POOL", "TERM", "MESSAGE"]);
+        Cells(wide[1])[11..14].ShouldBe(["HighAvailability", "default", "7"]);
         wide[1].TrimEnd().ShouldEndWith(Full.Message);
     }
 
