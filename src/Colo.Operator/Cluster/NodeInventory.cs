@@ -157,6 +157,7 @@ public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
         {
             Labels = labels,
             AgentAnswers = agent.Answers,
+            IsAgentOutdated = agent.Status is { IsOutdated: true },
             Schedulable = node?.IsDraining() != true,
             IsAvoided = node?.IsAvoided() == true,
             Excluded = node is not null && cluster.IsExcluded(node),
