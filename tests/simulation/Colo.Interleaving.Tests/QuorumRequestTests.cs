@@ -24,7 +24,8 @@ public sealed class QuorumRequestTests
             Answer[] intents = [.. Requests.Select(_ => new Answer(BlockStatus.Ok))];
             Owner owner = new();
             Child disk = new(offset => local[offset].Task), link = new(offset => remote[offset].Task, offset => intents[offset].Task);
-            QuorumRequest request = new(new Quorum(disk, new(Tasks), owner, TimeProvider.System), disk, TimeProvider.System);
+            QuorumRequest request = new(new Quorum(disk, new(Tasks, _ => { }), owner, TimeProvider.System), disk, TimeProvider.System);
+            PeerReplica peer = PeerOf(link);
             Answer[] replies =
                 start == LocalStart.AfterIntent ? [.. intents.Zip(remote, (a, b) => new[] { a, b }).SelectMany(r => r)] : remote;
             return [WriteAsync, () => AnswerAsync(local), () => AnswerAsync(replies)];
@@ -33,7 +34,7 @@ public sealed class QuorumRequestTests
             {
                 for (int i = 0; i < Requests.Length; i++)
                 {
-                    request.Begin(guest: null!, RequestKind.Write, new(i, 512), default, RequestFlags.None, default).Forward(link, start);
+                    request.Begin(guest: null!, RequestKind.Write, new(i, 512), default, RequestFlags.None, default).Forward([peer], start);
                     // As in the product, the caller goes on inside the later of the two answers.
                     BlockStatus status = await request.Run().ConfigureAwait(false);
                     bool isSkipped = start == LocalStart.AfterForward && Requests[i].Remote != BlockStatus.Ok;
@@ -41,7 +42,7 @@ public sealed class QuorumRequestTests
                     disk.Written.Contains(i).ShouldBe(!isSkipped);
                     owner.Judged.ShouldBe(i + 1);
                     status.ShouldBe(Requests[i].Local != BlockStatus.Ok ? Requests[i].Local : Requests[i].Remote);
-                    request.ForwardedAt.ShouldBe(0);
+                    request.ForwardedAt(peer).ShouldBe(0);
                 }
             }
         }).ShouldBeGreaterThan(100);
@@ -51,18 +52,42 @@ public sealed class QuorumRequestTests
     {
         Owner owner = new();
         Child healthy = new(_ => new(BlockStatus.Ok)), failing = new(_ => new(BlockStatus.IoError));
-        QuorumRequest request = new(new Quorum(healthy, new(Tasks), owner, TimeProvider.System), healthy, TimeProvider.System);
-        PeerTimeouts timeouts = new(TimeSpan.MaxValue, TimeProvider.System, IsRecordedInSync: () => true, Expired: () => { });
-        PeerReplica next = new(failing, new(AttachMode.None, AttachPlan.Move, Peer: null), timeouts, Tasks);
+        QuorumRequest request = new(new Quorum(healthy, new(Tasks, _ => { }), owner, TimeProvider.System), healthy, TimeProvider.System);
+        PeerReplica further = PeerOf(failing);
         request.Begin(guest: null!, RequestKind.Write, new(0, 512), default, RequestFlags.None, default);
-        request.Forward(healthy, LocalStart.AtOnce);
 
-        await request.ForwardToNextAsync(next);
+        request.Forward([PeerOf(healthy), further], LocalStart.AtOnce);
 
         owner.Bug.ShouldBeOfType<NotSupportedException>();
-        await request.Run();
+        further.Excused.SetResult(false);
+        (await request.Run()).ShouldBe(BlockStatus.IoError);
         owner.Judged.ShouldBe(1);
     }
+
+    [Fact]
+    public void The_local_disk_gets_a_write_once_and_only_after_both_peers_have_confirmed_it() =>
+        Interleavings.Explore(maxPreemptions: 3, () =>
+        {
+            Answer[] remote = [new(BlockStatus.Ok), new(BlockStatus.Ok)];
+            Owner owner = new();
+            Child disk = new(_ => new(remote.All(answer => answer.IsGiven) ? BlockStatus.Ok : BlockStatus.IoError));
+            QuorumRequest request = new(new Quorum(disk, new(Tasks, _ => { }), owner, TimeProvider.System), disk, TimeProvider.System);
+            PeerReplica[] peers = [.. remote.Select(answer => PeerOf(new(_ => answer.Task)))];
+            return [WriteAsync, () => AnswerAsync(remote[..1]), () => AnswerAsync(remote[1..])];
+
+            async Task WriteAsync()
+            {
+                request.Begin(guest: null!, RequestKind.Write, new(0, 512), default, RequestFlags.None, default);
+                request.Forward(peers, LocalStart.AfterForward);
+                (await request.Run().ConfigureAwait(false), disk.Written.Count, owner.Judged).ShouldBe((BlockStatus.Ok, 1, 1));
+            }
+        }).ShouldBeGreaterThan(10);
+
+    private static PeerReplica PeerOf(Child link) => new(
+        link,
+        new(AttachMode.None, AttachPlan.Equal, Peer: null),
+        new(TimeSpan.MaxValue, TimeProvider.System, IsRecordedInSync: () => true, Expired: () => { }),
+        Tasks);
 
     private static Task AnswerAsync(Answer[] answers)
     {
@@ -90,7 +115,8 @@ public sealed class QuorumRequestTests
             return request is { Local: BlockStatus.Ok, Remote: BlockStatus.Ok };
         }
 
-        public void HandleFailureOf(PeerReplica next, QuorumRequest request, BlockStatus status) => throw new NotSupportedException();
+        public Task<bool> HandleFailureOfAsync(PeerReplica peer, QuorumRequest request, BlockStatus status) =>
+            throw new NotSupportedException();
 
         public ValueTask<BlockStatus> RepeatAsync(QuorumRequest request) => throw new NotSupportedException();
 
