@@ -174,7 +174,7 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         client.Errors.ShouldBe(0);
     });
 
-    /// <summary>With FROM, the agents have two versions meanwhile.</summary>
+    /// <summary>With FROM, the agents have two versions meanwhile, and the move waits for the last of its agents.</summary>
     [Fact]
     public Task Claim_whose_copies_move_in_the_middle_of_an_upgrade() => WithDatabaseAsync(async (claim, client, _) =>
     {
@@ -183,19 +183,19 @@ public sealed class ClaimTests(KubeCluster cluster) : Scenario(cluster)
         await KubeCluster.RunAsync("kubectl", "rollout", "status", "deployment", "--timeout=200s");
         try
         {
-            foreach (Node upgraded in Cluster.Nodes.Take(2))
+            string emptied = await claim.FieldAsync("status.currentSecondary");
+            await Cluster.Kubectl.OutputAsync("label", "node", emptied, "colo.dev/excluded=true");
+            foreach (Node upgraded in Cluster.Nodes)
             {
                 string onNode = $"--field-selector=spec.nodeName={upgraded.Name}";
                 await KubeCluster.RunAsync("kubectl", "delete", "pod", "-l", "app.kubernetes.io/component=agent", onNode);
                 await Cluster.HealthyAsync();
-                foreach (Node emptied in Cluster.Nodes)
-                {
-                    await KubeCluster.ColoctlAsync("evacuate", emptied.Name, "--timeout=80s");
-                    await KubeCluster.ColoctlAsync("evacuate", emptied.Name, "--undo");
-                    await claim.WaitProtectedAsync();
-                    await client.WaitForCommitsAsync();
-                }
+                await claim.WaitProtectedAsync();
+                await client.WaitForCommitsAsync();
             }
+
+            await KubeCluster.ColoctlAsync("evacuate", emptied, "--timeout=80s");
+            await KubeCluster.ColoctlAsync("evacuate", emptied, "--undo");
         }
         finally
         {
