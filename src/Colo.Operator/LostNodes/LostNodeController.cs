@@ -51,7 +51,15 @@ internal sealed class LostNodeController(
         return ReconcileResult.After(PassInterval);
     }
 
-    private NodeHeartbeats Observe(string node) => new(node, cluster.Agents.Describe(node).SilentFor, kubelets.Of(node));
+    private NodeHeartbeats Observe(string node)
+    {
+        NodeHeartbeats seen = new(node, cluster.Agents.Describe(node).SilentFor, kubelets.Of(node));
+        return seen.HasAgent ? seen : seen with { IsLostToPrimary = cluster.Volumes.Any(volume => ServesWithout(volume.Value, node)) };
+    }
+
+    private bool ServesWithout(ReplicatedVolume volume, string node) =>
+        volume.Status is { OtherSecondaries.Count: > 0 } status && VolumeRecordObject.FromCache(volume.DataUid, status) is { } record
+        && record.StateOf(node) == SecondaryState.Stale && cluster.Agents.Describe(record.Primary).Answers;
 
     private async Task FreeAsync(NodeHeartbeats lost, PassFailures failures, CancellationToken token)
     {

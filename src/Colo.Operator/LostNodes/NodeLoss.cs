@@ -10,6 +10,9 @@ internal sealed record KubeletHeartbeat(string Version, TimeSpan LeaseDuration, 
 internal sealed record NodeHeartbeats(string Node, TimeSpan AgentSilentFor, KubeletHeartbeat? Kubelet)
 {
     public bool HasAgent => AgentSilentFor == TimeSpan.Zero;
+
+    /// <summary>A reachable primary of three copies serves without the one on this node. So another node has lost it too.</summary>
+    public bool IsLostToPrimary { get; init; }
 }
 
 /// <summary>
@@ -49,10 +52,10 @@ internal static class NodeLoss
     {
         NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout && !KubeletRenews(n))];
 
-        // If most nodes are silent, the control plane is probably the part that is cut off. A kubelet that renews disproves that.
-        return silent.Length * 2 > nodes.Count
-            ? []
-            : silent.Where(n => n.Kubelet is { } kubelet && kubelet.SilentFor >= Timeout(kubelet) && apiWorksFor >= Timeout(kubelet));
+        // If most nodes are silent, the control plane is probably the part that is cut off. A kubelet that renews disproves that,
+        // and so does a primary that has lost the node.
+        return silent.Where(n => silent.Length * 2 <= nodes.Count || n.IsLostToPrimary)
+            .Where(n => n.Kubelet is { } kubelet && kubelet.SilentFor >= Timeout(kubelet) && apiWorksFor >= Timeout(kubelet));
     }
 
     /// <summary>The node lives, but its agent stays away. If most agents are away, the cause is not the node.</summary>

@@ -38,6 +38,11 @@ public sealed class NodeLossTests
         NodeLoss.Lost([Alive, Node("x", 60, 60), Node("y", 20, 20)], TimeSpan.FromHours(1)).ShouldBeEmpty();
 
     [Fact]
+    public void A_node_that_a_reachable_primary_has_lost_is_lost_even_if_most_nodes_are_silent() =>
+        NodeLoss.Lost([Alive, Node("x", 60, 60) with { IsLostToPrimary = true }, Node("y", 20, 20)], TimeSpan.FromHours(1))
+            .ShouldHaveSingleItem().Node.ShouldBe("x");
+
+    [Fact]
     public void A_living_node_whose_agent_was_removed_does_not_count_as_silent() =>
         NodeLoss.Lost([Alive, Node("x", 60, 60), Node("y", 600, 1)], TimeSpan.FromHours(1)).ShouldHaveSingleItem().Node.ShouldBe("x");
 
