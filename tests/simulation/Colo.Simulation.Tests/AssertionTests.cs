@@ -13,7 +13,7 @@ public sealed class AssertionTests
     [
         ("term-not-raised", 1, "the term rises with the primary"),
         ("rollback-not-recorded", 9, "a takeover that may discard writes records its term as a rollback"),
-        ("former-primary-forgotten", 1, "the former primary stays in the record as the secondary"),
+        ("former-primary-forgotten", 1, "the former primary stays in the record as a secondary"),
         ("candidate-not-checked", 1, "a candidate proves that it can serve before the record names it"),
         ("promoted-before-the-record", 1, "the record names a primary and its term first"),
         ("operator-writes-in-sync", 1, "only a primary writes InSync"),

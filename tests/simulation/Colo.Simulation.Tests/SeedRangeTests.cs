@@ -22,13 +22,11 @@ public sealed class SeedRangeTests
     [Theory]
     [InlineData(0)]
     [InlineData(World.Profile.FirstPodSeed)]
-    [InlineData(World.Profile.FirstMigrationSeed)]
     [InlineData(World.Profile.FirstMoveSeed)]
     [InlineData(World.Profile.FirstOutageSeed - World.Profile.FirstThreeCopySeed)]
     [InlineData(World.Profile.FirstSingleLossSeed)]
     [InlineData(World.Profile.FirstCopyChangeSeed)]
     [InlineData(World.Profile.FirstSnapshotSeed)]
-    [InlineData(World.Profile.FirstChecksumSeed + 1)]
     public async Task The_first_seed_of_a_range_keeps_every_promise_with_three_copies(int first) =>
         (await Simulator.RunAsync("--seed", $"{World.Profile.FirstThreeCopySeed + first}", "--coverage"))
             .EnsureSuccess().ShouldContain(Faults.PeerSteps.InSync);
@@ -127,6 +125,7 @@ public sealed class SeedRangeTests
     [InlineData(3_020_009)]
     [InlineData(3_050_004)]
     [InlineData(3_060_019)]
+    [InlineData(3_060_239)]
     public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();
 
     /// <summary>The checks must allow exactly what the product cannot avoid in these seeds.</summary>

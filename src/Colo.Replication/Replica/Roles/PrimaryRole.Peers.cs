@@ -20,6 +20,15 @@ public sealed partial class PrimaryRole
     private bool IsAttached(string node) =>
         replica.ServeState == ServeState.Replicating && (replica.Peers.Any(peer => peer.Node == node) || replica.LeaveReason is not null);
 
+    /// <summary>A call for another secondary may replace the peer in the spec while this one is being attached.</summary>
+    private Task RememberAsync(PeerSpec peer) =>
+        replica.Record is { OtherSecondaries.Count: > 0 } record && metadata.Current.Peers?.Contains(peer) != true
+            ? metadata.UpdateAsync(known => known with
+            {
+                Peers = [.. known.KnownPeers.Prepend(peer).DistinctBy(each => each.Node).Where(each => record.ReplicatesTo(each.Node))],
+            })
+            : Task.CompletedTask;
+
     private IEnumerable<PeerReport> ReportPeers()
     {
         PeerProgress[] attached = replica.ServeState == ServeState.Replicating ? [.. replica.Peers] : [];

@@ -367,6 +367,7 @@ public sealed partial class PrimaryRole
 
             // A connected secondary reports no content, which the control plane needs to rebuild a lost record.
             await MapFaultsAsync(() => replica.Confirmed.WaitAsync(token));
+            await RememberAsync(peer);
             ISecondaryConnection connected = await environment.ConnectAsync(peer, uid, term.Value, token);
             using ITimer overdue = environment.Time.CreateTimer(
                 _ => replica.Takeover.IsSecondaryReachable = true, null, environment.Limits.PeerTimeout, Timeout.InfiniteTimeSpan);
