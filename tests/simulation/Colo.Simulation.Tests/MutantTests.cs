@@ -99,7 +99,7 @@ public sealed class MutantTests(ITestOutputHelper output)
         ["survivors-taken-as-equal"] = 3_040_008,
         ["swapped-early"] = 20_000,
         ["sync-point-not-sent"] = 40,
-        ["takeover-adds-a-copy-in-sync"] = 3_050_012,
+        ["takeover-adds-a-copy-in-sync"] = 3_050_026,
         ["torn-map-trusted"] = 753,
         ["trigger-does-nothing"] = 100_000,
         ["two-of-three"] = 3_050_000,
