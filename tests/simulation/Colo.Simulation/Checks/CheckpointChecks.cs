@@ -25,6 +25,13 @@ internal sealed class CheckpointChecks(SimWorld world, Registers registers)
 
     public void Asked(Machine machine)
     {
+        if (IsRunning(machine))
+        {
+            // A former leader may ask at the same time. The earlier call is checked.
+            world.Coverage.Count("case:two checkpoints are requested at once");
+            return;
+        }
+
         asker = machine.Process;
         askedAt = registers.Tick();
         (wrong, hasSwapped, atLoss) = (null, false, null);
