@@ -68,7 +68,8 @@ public sealed class LossForecast
         ReplicatedVolumeStatus status = volume.Status!;
         VolumeRecord record =
             new VolumeRecord(volume.DataUid, status.Term, status.CurrentPrimary, "", SecondaryState.None, initialized: true)
-                .WithSecondaries(status.Secondaries()) with { NextSecondary = status.NextSecondary ?? "" };
+                .WithSecondaries(status.Secondaries()) with
+            { NextSecondary = status.NextSecondary ?? "" };
         VolumeInput input = new(volume.DataUid, volume.Spec, record, Observe(volume, record), VolumeIntent.None)
         {
             Metadata = volume.Metadata,

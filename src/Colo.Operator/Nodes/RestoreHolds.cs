@@ -1,5 +1,5 @@
-using Colo.Contracts;
 using System.Text.Json.Nodes;
+using Colo.Contracts;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using k8s;

@@ -51,7 +51,9 @@ public sealed partial class PrimaryRole
             ConnectionStatus.Link link = links.To(node);
             PeerReport report = new()
             {
-                Node = node, Rejected = link.IsRejected, AttachFailure = link.AttachFailure ?? replica.ReasonOfDeparture(node)
+                Node = node,
+                Rejected = link.IsRejected,
+                AttachFailure = link.AttachFailure ?? replica.ReasonOfDeparture(node)
                     ?? link.Failure,
             };
             if (replica.BytesMissingOn(node) is { } missing)

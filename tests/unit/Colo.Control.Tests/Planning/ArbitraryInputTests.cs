@@ -119,7 +119,10 @@ public sealed class ArbitraryInputTests
 
     private PeerReport Peer(string node) => new()
     {
-        Node = Mostly(node, Names), Connected = Mostly(true, false), Complete = Mostly(true, false), Rejected = Mostly(false, true),
+        Node = Mostly(node, Names),
+        Connected = Mostly(true, false),
+        Complete = Mostly(true, false),
+        Rejected = Mostly(false, true),
     };
 
     private VolumeIntent Intent() => Mostly(VolumeIntent.None, Any<VolumeIntent>(

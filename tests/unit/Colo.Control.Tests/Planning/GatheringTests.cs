@@ -71,7 +71,8 @@ public sealed class GatheringTests
     private static GroupDisk Describe(string nodes, int index) =>
         new($"disk{index}", new() { Size = ByteQuantity.FromGibibytes(index + 1), Replicas = nodes.Length }, nodes[..1], nodes[1..2])
         {
-            IsInSync = true, OtherSecondaries = [.. nodes.Skip(2).Select(node => $"{node}")],
+            IsInSync = true,
+            OtherSecondaries = [.. nodes.Skip(2).Select(node => $"{node}")],
         };
 
     private static string RandomDisk(Random random, string? vmNode)

@@ -138,7 +138,8 @@ public sealed class LossForecastTests
             Spec = pair.Spec with { Replicas = 3 },
             Status = pair.Status! with
             {
-                OtherSecondaries = [new("c", third)], Replicas = [.. pair.Status.Replicas, Replica("c", Role.Secondary)],
+                OtherSecondaries = [new("c", third)],
+                Replicas = [.. pair.Status.Replicas, Replica("c", Role.Secondary)],
             },
         };
     }

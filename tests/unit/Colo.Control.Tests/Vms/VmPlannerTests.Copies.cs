@@ -89,6 +89,7 @@ public sealed partial class VmPlannerTests
     private static ObservedDisk Three(string name, string primary, string second, string third, bool isThirdInSync) =>
         Disk(name, primary, second) with
         {
-            Others = [new(third, isThirdInSync ? SecondaryState.InSync : SecondaryState.Stale)], HasThirdCopy = true,
+            Others = [new(third, isThirdInSync ? SecondaryState.InSync : SecondaryState.Stale)],
+            HasThirdCopy = true,
         };
 }
