@@ -59,7 +59,7 @@ internal sealed class LostNodeController(
 
     private bool ServesWithout(ReplicatedVolume volume, string node) =>
         volume.Status is { OtherSecondaries.Count: > 0 } status && VolumeRecordObject.FromCache(volume.DataUid, status) is { } record
-        && record.StateOf(node) == SecondaryState.Stale && cluster.Agents.Describe(record.Primary).Answers;
+        && record.ReplicatesTo(node) && !record.IsInSync(node) && cluster.Agents.Describe(record.Primary).Answers;
 
     private async Task FreeAsync(NodeHeartbeats lost, PassFailures failures, CancellationToken token)
     {

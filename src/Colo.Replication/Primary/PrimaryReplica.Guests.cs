@@ -62,6 +62,7 @@ public sealed partial class PrimaryReplica
         {
             Task changed = serve.Changed;
             PeerReplica? leaving = peers.Leaving;
+            leaving?.IsAwaited = true;
             switch (serve.State)
             {
                 case ServeState.Replicating when leaving is null:

@@ -3,6 +3,9 @@ namespace Colo.Replication;
 // An orderly stop of both nodes leaves the record InSync. See RECOVERY.md, "Both nodes stop".
 public sealed partial class PrimaryReplica
 {
+    /// <summary>The nodes of a site stop within this time. A growth, a revert or a replacement may have to wait for its end.</summary>
+    private static readonly TimeSpan MaxLeaveDeferral = TimeSpan.FromMinutes(2);
+
     private readonly TaskCompletionSource shutdownBegun = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private volatile bool isDeferring;
     private volatile bool isDeferringLeave;
@@ -25,7 +28,8 @@ public sealed partial class PrimaryReplica
     private bool IsOrderlyLoss(PeerReplica? secondary) =>
         secondary is { IsComplete: true, Link: var link }
         && (link.HasPeerStopped || (timeouts.IsHandingOver && link.Lost.IsCompleted))
-        && MayDeferStale && (!RecoversCheckpoint || secondary.CheckpointedChanges == secondary.Changes);
+        && MayDeferStale
+        && (!RecoversCheckpoint || (peers.All.Length == 1 && secondary.CheckpointedChanges == secondary.Changes));
 
     private void NoteUse()
     {
@@ -52,7 +56,7 @@ public sealed partial class PrimaryReplica
             }
 
             bool isNeeded = peers.All.Any(peer => peer.IsAwaited) || peers.Beside(kept).Any(peer => peer.Guests != Lineage.Guests);
-            await (isNeeded ? Task.CompletedTask : serve.Demanded.WaitAsync(kept.Stopped));
+            await (isNeeded ? Task.CompletedTask : await Task.WhenAny(serve.Demanded, Task.Delay(MaxLeaveDeferral, time, kept.Stopped)));
         }
         finally
         {

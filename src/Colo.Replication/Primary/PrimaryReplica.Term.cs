@@ -163,6 +163,7 @@ public sealed partial class PrimaryReplica
         {
             // The copy was removed, or the record was edited or rebuilt. Only a new attach records InSync again.
             PeerFailed(peer, "the record no longer says InSync", BlockStatus.Ok);
+            _ = AwaitExcuseAsync(peer);
         }
     }
 
