@@ -41,13 +41,20 @@ public sealed partial class PrimaryReplica
             default:
                 ResyncDecision decision = await ByLineageAsync(link, peer, waits && isItsSecondary);
 
-                // Another copy in sync may have writes that both of these lack.
-                bool mayResync = requested == AttachMode.Auto && !records.HasCandidateBeside(link.PeerNode);
-                return mayResync || decision.Plan is AttachPlan.Rejoin or AttachPlan.Equal
-                    ? decision
-                    : throw new ReplicationException(
-                        ReplicationFault.NeedsResync,
-                        $"{link.PeerNode} is not in sync: a {decision.Mode} resync is needed");
+                if (decision.Plan is AttachPlan.Rejoin or AttachPlan.Equal
+                    || (requested == AttachMode.Auto && !records.HasCandidateBeside(link.PeerNode)))
+                {
+                    return decision;
+                }
+
+                // Another copy in sync may have writes that both of these lack. That one becomes the partner, and this one follows.
+                if (records.HasCandidateBeside(link.PeerNode) && !isRolledBack)
+                {
+                    RequireRecorded(await records.SetOneStaleAsync(link.PeerNode, token), link.PeerNode);
+                }
+
+                throw new ReplicationException(
+                    ReplicationFault.NeedsResync, $"{link.PeerNode} is not in sync: a {decision.Mode} resync is needed");
         }
     }
 

@@ -123,6 +123,7 @@ public sealed class SeedRangeTests
     [InlineData(90394)]
     [InlineData(90994)]
     [InlineData(3_020_009)]
+    [InlineData(3_020_420)]
     [InlineData(3_050_004)]
     [InlineData(3_060_019)]
     [InlineData(3_060_239)]
