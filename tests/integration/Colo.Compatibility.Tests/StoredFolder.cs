@@ -20,6 +20,8 @@ internal sealed class StoredFolder : IAsyncDisposable
 
     private static readonly string Coloctl = Built.Program("Colo.Cli", "coloctl");
 
+    private static readonly string[] Nodes = ["node-a", "node-b"];
+
     private readonly TempDirectory temporary = new();
     private readonly LocalLayout layout;
 
@@ -30,7 +32,7 @@ internal sealed class StoredFolder : IAsyncDisposable
     /// <summary>On a busy machine, one agent may open its replicas long after the other. The primary must wait for it.</summary>
     public Dictionary<string, string> Environment { get; } = new(StringComparer.Ordinal) { ["COLO_AGENT_PEER_TIMEOUT"] = "30s" };
 
-    public string AgentLogs => string.Concat(LocalState.NodeNames.Select(node => File.ReadAllText(layout.AgentLog(node))));
+    public string AgentLogs => string.Concat(Nodes.Select(node => File.ReadAllText(layout.AgentLog(node))));
 
     public static async Task<StoredFolder> UnpackAsync(string release, string state)
     {
@@ -78,7 +80,7 @@ internal sealed class StoredFolder : IAsyncDisposable
         }
 
         File.WriteAllText(layout.State, state.ToJsonString());
-        foreach (string node in LocalState.NodeNames)
+        foreach (string node in Nodes)
         {
             foreach (string replica in Directory.GetDirectories(layout.Pool(node, "default")))
             {

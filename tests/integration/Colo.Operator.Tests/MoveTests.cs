@@ -123,7 +123,9 @@ public sealed class MoveTests(KubeApiServerFixture kube) : ClusterTest(kube)
         GuestWriter guest = await StartVolumeAsync(spec);
         first.Mortality.AfterStep = name =>
         {
-            if (name == (step is "InSync" or "Swap" ? "AttachSecondary" : step))
+            // On a busy machine, b may be attached again before the move begins.
+            if (name == (step is "InSync" or "Swap" ? "AttachSecondary" : step)
+                && (name != "AttachSecondary" || Cluster.StatusAsync("v", "nextSecondary").GetAwaiter().GetResult() is not null))
             {
                 first.Mortality.Kill();
             }

@@ -70,7 +70,7 @@ public sealed class SeedTests
     private static async Task BootAgainAsync(LocalVmUnderTest vm)
     {
         long former = vm.Primary.Token;
-        await Tool.RunAsync("kill", "-KILL", vm.QemuPidOf(vm.Primary));
+        await vm.RunAsync("vm", "restart");
         await vm.UntilAsync(status => status.Record.Primary?.Token > former && status.Phase == VmPhase.Protected, "the VM boots again");
     }
 

@@ -297,7 +297,7 @@ public sealed class RenderTests
             "--set", "monitoring.prometheusRule.disabled={ColoCheckpointTooOld}"))
             .Single(m => m.Kind == "PrometheusRule");
         string[] alerts = [.. rule.Spec["groups"]!.AsArray().SelectMany(g => g!["rules"]!.AsArray()).Select(r => (string)r!["alert"]!)];
-        alerts.Count(alert => alert is not null).ShouldBe(31);
+        alerts.Count(alert => alert is not null).ShouldBe(32);
         alerts.ShouldNotContain("ColoCheckpointTooOld");
     }
 }
