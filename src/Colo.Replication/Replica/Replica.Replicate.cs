@@ -111,7 +111,7 @@ public sealed partial class Replica
             ? await RecordCheck.ReadAsync(RecordsOf(spec), token) : null;
         RecordCheck.RequireSecondary(record, target);
         await metadata.UpdateAsync(s => isFurther
-            ? s with { Peers = [.. s.KnownPeers.Prepend(target).DistinctBy(p => p.Node).Where(p => record?.ReplicatesTo(p.Node) == true)] }
+            ? s.Knowing(target, record)
             : s with { Spec = s.Spec with { Peer = target }, Started = true, Stopped = false });
         await source.AttachAsync(target, resync, token);
         if (resync == ResyncMode.None && !isFurther)

@@ -67,6 +67,12 @@ public sealed record StoredReplica
 
     internal IEnumerable<PeerSpec> KnownPeers => (Peers ?? []).Prepend(Spec.Peer).OfType<PeerSpec>().DistinctBy(peer => peer.Node);
 
+    /// <summary>Adds or replaces the peer, and drops those that the record no longer names.</summary>
+    internal StoredReplica Knowing(PeerSpec peer, VolumeRecord? record) => this with
+    {
+        Peers = [.. KnownPeers.Prepend(peer).DistinctBy(each => each.Node).Where(each => record?.ReplicatesTo(each.Node) == true)],
+    };
+
     public bool Started { get; init; }
 
     /// <summary>Stop ended replication in this term. A restart must not resume it.</summary>

@@ -23,10 +23,7 @@ public sealed partial class PrimaryRole
     /// <summary>A call for another secondary may replace the peer in the spec while this one is being attached.</summary>
     private Task RememberAsync(PeerSpec peer) =>
         replica.Record is { OtherSecondaries.Count: > 0 } record && metadata.Current.Peers?.Contains(peer) != true
-            ? metadata.UpdateAsync(known => known with
-            {
-                Peers = [.. known.KnownPeers.Prepend(peer).DistinctBy(each => each.Node).Where(each => record.ReplicatesTo(each.Node))],
-            })
+            ? metadata.UpdateAsync(known => known.Knowing(peer, record))
             : Task.CompletedTask;
 
     private IEnumerable<PeerReport> ReportPeers()
@@ -53,6 +50,7 @@ public sealed partial class PrimaryRole
             {
                 Node = node,
                 Rejected = link.IsRejected,
+                Awaited = replica.ServeState == ServeState.Waiting && replica.Record?.IsInSync(node) == true,
                 AttachFailure = link.AttachFailure ?? replica.ReasonOfDeparture(node)
                     ?? link.Failure,
             };

@@ -14,11 +14,12 @@ internal static class JournalChecks
     /// <summary>Called when a write is passed to a disk.</summary>
     public static void Writes(SimWorld world, Machine machine, long offsetBytes, byte[] content)
     {
-        foreach ((Medium peer, IReadOnlyList<BlockRange> journal) in JournalsFor(world, machine))
+        int first = (int)(offsetBytes / Medium.SectorBytes);
+        IEnumerable<int> Differing(Medium peer) => Enumerable.Range(first, content.Length / Medium.SectorBytes).Where(sector =>
+            !content.AsSpan((sector - first) * Medium.SectorBytes, Medium.SectorBytes).SequenceEqual(peer.Sector(sector)));
+        foreach ((Medium peer, IReadOnlyList<BlockRange> journal) in JournalsFor(world, machine, peer => Differing(peer).Any()))
         {
-            int first = (int)(offsetBytes / Medium.SectorBytes);
-            Require(world, machine, journal, Enumerable.Range(first, content.Length / Medium.SectorBytes).Where(sector =>
-                !content.AsSpan((sector - first) * Medium.SectorBytes, Medium.SectorBytes).SequenceEqual(peer.Sector(sector))));
+            Require(world, machine, journal, Differing(peer));
         }
     }
 
@@ -36,7 +37,7 @@ internal static class JournalChecks
     /// <summary>Called when the secondary has stored a sync point, and so may have shortened its journal.</summary>
     public static void SyncPointStored(SimWorld world, Machine machine)
     {
-        foreach ((Medium peer, IReadOnlyList<BlockRange> journal) in JournalsFor(world, machine))
+        foreach ((Medium peer, IReadOnlyList<BlockRange> journal) in JournalsFor(world, machine, _ => true))
         {
             world.Coverage.Count("check:6 secondary's journal shortened");
             Require(world, machine, journal, Losable(machine.Medium!, peer));
@@ -50,7 +51,9 @@ internal static class JournalChecks
     private static bool Covers(SimWorld world, Machine machine, Machine peer) => machine.Lineage!.Record.PeerNode == peer.Node
         || (world.Arbiter.Record is { } record && record.Primary == machine.Node && record.IsInSync(peer.Node));
 
-    private static IEnumerable<(Medium Peer, IReadOnlyList<BlockRange> Journal)> JournalsFor(SimWorld world, Machine machine)
+    /// <param name="isNeeded">A report sorts the whole journal, which is too slow for each write.</param>
+    private static IEnumerable<(Medium Peer, IReadOnlyList<BlockRange> Journal)> JournalsFor(
+        SimWorld world, Machine machine, Func<Medium, bool> isNeeded)
     {
         foreach (Machine peer in world.Machines)
         {
@@ -58,6 +61,7 @@ internal static class JournalChecks
                 && peer is { IsRunning: true, Agent.Volume.Secondary.Replica: { } secondary }
                 && Covers(world, machine, peer)
                 && EqualCopies.AreComparable(world, machine, peer)
+                && isNeeded(peer.Medium!)
                 && secondary.ReportLineage() is { Journal: { } journal } report
                 && (record.PeerNode == peer.Node
                     ? record.WasLastPairedWith(peer.Node, report.Record.Current)

@@ -23,15 +23,16 @@ internal sealed class SnapshotChecks(SimWorld world)
     public void CheckOverwrite(Machine machine, Medium disk, int sector, ReadOnlySpan<byte> next)
     {
         if (machine.State?.Layers is not [.., { IsComplete: true } newest] || (long)sector * Medium.SectorBytes >= newest.Size
-            || next.SequenceEqual(disk.CachedSector(sector))
-            || machine.Agent?.Volume.Disk?.List() is not [.., { Stage: SnapshotStage.Complete }])
+            || next.SequenceEqual(disk.CachedSector(sector)))
         {
             return;
         }
 
         long entryAt = LayerLayout.EntryAt((long)sector * Medium.SectorBytes / LayerLayout.GrainBytes);
-        ReadOnlySpan<byte> table = disk.Layers[newest.Id].StableSector((int)(entryAt / Medium.SectorBytes));
-        if (table.Slice((int)(entryAt % Medium.SectorBytes), LayerEntry.Bytes).IsAllZero())
+        bool isSaved = disk.Layers.TryGetValue(newest.Id, out Medium? layer)
+            && !layer.StableSector((int)(entryAt / Medium.SectorBytes)).Slice((int)(entryAt % Medium.SectorBytes), LayerEntry.Bytes)
+                .IsAllZero();
+        if (!isSaved && machine.Agent?.Volume.Disk?.List() is [.., { Stage: SnapshotStage.Complete }])
         {
             world.Violated(new("24 the old content is durable first", $"{machine.Node} overwrites sector {sector} of {newest.Id}"));
         }
