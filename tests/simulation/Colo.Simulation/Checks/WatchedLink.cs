@@ -16,6 +16,17 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
     private bool isFurther;
     private long writesAtSyncPoint;
 
+    /// <summary>The reads that were sent while another peer was leaving, less the generations that began for such a reason.</summary>
+    private int unusedProbes;
+
+    private bool IsPeerLeaving => !parts.Process.IsDead && parts.Machine.Agent?.Volume.Primary?.Replica.LeaveReason is not null;
+
+    public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+    {
+        unusedProbes += IsPeerLeaving ? 1 : 0;
+        return base.ReadAsync(offsetBytes, destination);
+    }
+
     public override async ValueTask<LineageReport?> ReadLineageAsync(CancellationToken token)
     {
         isFurther |= !hasBegun && parts.Machine.Agent?.Volume.Primary?.Replica.ServeState == ServeState.Replicating;
@@ -85,8 +96,20 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
             JournalChecks.Settles(parts.World, parts.Machine, parts.World.Machine(PeerNode), writesAtSyncPoint);
         }
 
+        if (!parts.Process.IsDead && parts.Machine.Agent?.Volume.Primary?.Replica is { Record: { } known } primary
+            && known.Candidates.FirstOrDefault(node => parts.World.Machine(node).SyncPoint is var (from, stored)
+                && from == primary && stored < number - 1) is { } behind)
+        {
+            parts.World.Violated(new("6 each candidate has the previous sync point", $"{PeerNode} gets {number} without {behind}"));
+        }
+
         long writes = parts.Machine.Medium?.Writes ?? 0;
+        PrimaryReplica? sender = parts.Machine.Agent?.Volume.Primary?.Replica;
         BlockStatus status = await base.StoreSyncPointAsync(number, settles);
+        if (status == BlockStatus.Ok)
+        {
+            parts.World.Machine(PeerNode).SyncPoint = (sender, number);
+        }
 
         // After a failure the primary repeats the number, and the secondary accepts it at most once. So the previous one stays.
         writesAtSyncPoint = status == BlockStatus.Ok ? writes : writesAtSyncPoint;
@@ -100,6 +123,11 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
 
     public override async ValueTask AnnounceAsync(LineageAnnouncement announcement, CancellationToken token)
     {
+        if (hasBegun && IsPeerLeaving && --unusedProbes < 0)
+        {
+            parts.World.Violated(new("8 a primary probes the copy that it keeps", $"{parts.Node} continues with {PeerNode}"));
+        }
+
         if (!parts.Process.IsDead && parts.Machine.BeforeAnnouncement?.Invoke() is { Ticks: > 0 } stall)
         {
             await parts.Process.Time.DelayAsync(stall);
@@ -123,6 +151,7 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
         }
 
         parts.Machine.Attaches++;
+        parts.World.Machine(PeerNode).SyncPoint = null;
         parts.World.Machine(PeerNode).Attaches++;
         if (parts.Machine.AnnouncementDelay > TimeSpan.Zero)
         {

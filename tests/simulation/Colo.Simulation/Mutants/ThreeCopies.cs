@@ -1,5 +1,7 @@
 using System.Runtime.CompilerServices;
+using Colo.Blocks;
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Replication;
 using Colo.Simulation.Agents;
 using Colo.Simulation.World;
@@ -27,6 +29,9 @@ internal static class ThreeCopies
             (expected.Candidates.Count, next.Candidates.Count) is (2, 0) ? expected.WithoutCandidates(expected.Candidates[1]) : next),
         ["primary-removes-a-copy"] = () => OnUpdates((expected, next) =>
             (expected.Candidates.Count, next.Candidates.Count) is (2, 1) ? next with { OtherSecondaries = [] } : next),
+        ["remaining-peer-not-probed"] = () => new Bug { FirstSeed = Losses, Link = (link, parts) => new NoProbes(link, parts) },
+        ["sync-points-while-leaving"] = () => new Bug { FirstSeed = Losses, Link = (link, parts) => new SyncPointsGoOn(link, parts) },
+        ["awaited-copies-rebuilt-as-stale"] = () => new NoneAwaited { FirstSeed = Losses },
         ["takeover-adds-a-copy-in-sync"] = () => new TakeoverAddsCandidate { FirstSeed = Losses },
         ["generation-kept-after-leaving"] = () => new GenerationKept { FirstSeed = Losses },
         ["absent-copy-starts-the-map"] = () => new AbsenceStartsMap { FirstSeed = Losses },
@@ -84,6 +89,44 @@ internal static class ThreeCopies
             RecordChange change = await send(Update(old, next));
             return change.Done ? change with { Current = next with { Revision = change.Current!.Revision } } : change;
         });
+    }
+
+    private sealed class NoProbes(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
+    {
+        public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
+            offsetBytes == 0 && PrimaryOf(parts)?.LeaveReason is not null ? new(BlockStatus.Ok) : base.ReadAsync(offsetBytes, destination);
+    }
+
+    /// <summary>The remaining peer gets two sync points while the leaving one is still a candidate.</summary>
+    private sealed class SyncPointsGoOn(IReplicationLink inner, AgentParts parts) : WrappedLink(inner)
+    {
+        private long last;
+
+        public override ValueTask<BlockStatus> StoreSyncPointAsync(long number, bool settles) =>
+            base.StoreSyncPointAsync(last = number, settles);
+
+        public override async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+        {
+            for (int more = 1; more <= 2 && last > 0 && PrimaryOf(parts)?.LeaveReason is not null; more++)
+            {
+                await base.StoreSyncPointAsync(last + more, settles: false);
+            }
+
+            return await base.ReadAsync(offsetBytes, destination);
+        }
+    }
+
+    private sealed class NoneAwaited : Mutant
+    {
+        public override ObservedAgent Change(ObservedAgent observed)
+        {
+            foreach (PeerReport peer in observed.Volume?.Peers ?? [])
+            {
+                peer.Awaited = false;
+            }
+
+            return observed;
+        }
     }
 
     private sealed class TakeoverAddsCandidate : Mutant

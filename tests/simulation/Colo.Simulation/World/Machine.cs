@@ -81,6 +81,9 @@ internal sealed class Machine(string node)
 
     public Action? BeforeLineageRead { get; set; }
 
+    /// <summary>The latest sync point that it has confirmed since an announcement.</summary>
+    public (Colo.Replication.PrimaryReplica? From, long Number)? SyncPoint { get; set; }
+
     public SimAgent? Agent { get; set; }
 
     public SimProcess? Process => Agent?.Process;
