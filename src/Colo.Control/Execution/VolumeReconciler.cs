@@ -423,11 +423,12 @@ public sealed class VolumeReconciler(string uid, IAgents agents, IVolumeRecordSt
             // The primary may have returned since the plan.
             if (seen.Record is { } record && now.FirstOrDefault(r => r.Node == record.Primary) is { } primary)
             {
-                // A slow copy that cannot take over must not delay the failover to one that can.
+                // A slow copy must not delay the failover to another one.
                 bool hasFailedSince = (primary.SilentFor > timeout && primary.SilentFor - timeout < time.GetElapsedTime(start))
                     || (primary is { State: ReplicaState.Faulted, IsClosing: false }
                         && seen.StatusOf(primary.Node) is { State: not ReplicaState.Faulted });
-                if (hasFailedSince && record.Candidates.Count > 0 && record.ReplicatesTo(node) && !record.IsInSync(node))
+                if (hasFailedSince && action is not VolumeAction.Promote && record.ReplicatesTo(node)
+                    && record.Candidates.Any(other => other != node))
                 {
                     await call.CancelAsync();
                     return await AbandonedAsync(work, $"the primary on {primary.Node} has failed during the call");
