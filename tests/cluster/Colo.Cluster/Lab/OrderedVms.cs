@@ -7,6 +7,7 @@ using Colo.Testing.Local;
 namespace Colo.Cluster.Lab;
 
 /// <summary>One VM on each node, with the guest of eng/vm-guest. They start in the order of <see cref="Names"/>.</summary>
+/// <remarks>The second one has three copies.</remarks>
 internal sealed class OrderedVms(KubeCluster cluster) : IAsyncDisposable
 {
     public static readonly string[] Names = ["site-dc", "site-db", "site-web"];
@@ -31,6 +32,7 @@ internal sealed class OrderedVms(KubeCluster cluster) : IAsyncDisposable
                 metadata: {name: {{name}}-{{disk}}, namespace: default}
                 spec:
                   size: 32Mi
+                  replicas: {{(i == 1 ? 3 : 2)}}
                   source:
                     url: http://{{ImageAddress}}/{{name}}/{{disk}}.img
                     checksum: "{{ImageServer.ChecksumOfFile(files.File($"{name}/{disk}.img"))}}"
@@ -59,10 +61,14 @@ internal sealed class OrderedVms(KubeCluster cluster) : IAsyncDisposable
     public async Task<VmStatus> StatusAsync(string name) =>
         (await cluster.Kubectl.JsonAsync("get", "pvm", name))["status"]?.Deserialize<VmStatus>(VolumeDocument.JsonOptions) ?? new();
 
-    public Task WaitProtectedAsync(string name) => Poll.UntilAsync(
-        $"{name} is Protected",
-        async () => await StatusAsync(name) is { Phase: not VmPhase.Protected } status ? status.Message : null,
-        3 * Poll.StepTimeout);
+    public async Task WaitProtectedAsync(string name)
+    {
+        await Poll.UntilAsync(
+            $"{name} is Protected",
+            async () => await StatusAsync(name) is { Phase: not VmPhase.Protected } status ? status.Message : null,
+            3 * Poll.StepTimeout);
+        await cluster.Kubectl.OutputAsync(["wait", "--for=condition=FullyReplicated", .. Disks.Select(disk => $"rvol/{name}-{disk}")]);
+    }
 
     /// <summary>Waits until the guest has run the command, and returns its output, which must not be empty.</summary>
     public static async Task<string> RunAsync(string name, string command)
@@ -82,6 +88,7 @@ internal sealed class OrderedVms(KubeCluster cluster) : IAsyncDisposable
         {
             JsonNode volume = await cluster.Kubectl.JsonAsync("get", "rvol", $"{name}-{disk}");
             ((string?)volume["status"]!["secondaryState"]).ShouldBe("InSync", $"{name}-{disk}");
+            volume["status"]!["otherSecondaries"]?.AsArray().ShouldAllBe(copy => (string?)copy!["state"] == "InSync", $"{name}-{disk}");
         }
     }
 

@@ -25,6 +25,31 @@ public sealed class VmThreeCopiesTests(KubeCluster cluster) : Scenario(cluster)
     public Task Three_copies_with_the_primary_and_a_secondary_killed_at_once() =>
         SurviveAsync(vm => vm.Third, vm => Task.WhenAll(vm.First.KillAsync(), vm.Second.KillAsync()));
 
+    [Fact]
+    public async Task Three_copies_let_a_VM_migrate_to_either_node()
+    {
+        Vm vm = await VmAsync();
+        await vm.ApplyVolumesAsync(replicas: 3);
+        await vm.ApplyAsync(ProtectionMode.Restart);
+        string boot = await vm.BootIdAsync();
+        await using RecordClient client = new();
+
+        foreach (Node target in new[] { vm.Third, vm.Second, vm.First })
+        {
+            await VmMigrationTests.WaitSteadyAsync(vm);
+            await UntilCopiesInSyncAsync(3, volumes: 2);
+            Measurements.Add($"to {target.Name}: the connection paused for", await client.LongestPauseAsync(async () =>
+            {
+                await using RunningTool command = await VmTests.ColoctlAsync("migrate", vm.Name, "--to", target.Name);
+                (await command.WaitAsync(Poll.StepTimeout)).EnsureSuccess();
+            }));
+            await vm.WaitRunsOnAsync(target);
+        }
+
+        (await vm.BootIdAsync()).ShouldBe(boot);
+        await vm.VerifyAsync(client);
+    }
+
     private async Task SurviveAsync(Func<Vm, Node> survivorOf, Func<Vm, Task> fault)
     {
         await Cluster.Kubectl.ApplyAsync(
@@ -70,8 +95,8 @@ public sealed class VmThreeCopiesTests(KubeCluster cluster) : Scenario(cluster)
         await UntilCopiesInSyncAsync(3);
     }
 
-    private Task UntilCopiesInSyncAsync(int count) => Poll.UntilAsync(
+    private Task UntilCopiesInSyncAsync(int count, int volumes = 3) => Poll.UntilAsync(
         $"each volume has {count} copies in sync",
         async () => await Cluster.Kubectl.OutputAsync("get", "rvol", "-A", "-o", "jsonpath={.items[*].status.copiesInSync}") is var all
-            && all.Trim() == $"{count} {count} {count}" ? null : all);
+            && all.Trim() == string.Join(' ', Enumerable.Repeat(count, volumes)) ? null : all);
 }

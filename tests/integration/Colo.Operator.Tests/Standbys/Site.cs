@@ -163,7 +163,7 @@ internal sealed class Site : IAsyncDisposable
     }
 
     /// <summary>A stopped VM with the disks NAME-root and NAME-data, which qemu-io writes.</summary>
-    public async Task CreateVmAsync(string name = "shop", string more = "", string labels = "")
+    public async Task CreateVmAsync(string name = "shop", string more = "", string labels = "", string ofDisks = "")
     {
         await SendAsync(
             HttpMethod.Post,
@@ -171,7 +171,7 @@ internal sealed class Site : IAsyncDisposable
             $"{{'apiVersion': 'colo.dev/v1alpha1', 'kind': 'ProtectedVirtualMachine', 'metadata': {{'name': '{name}', 'labels': "
                 + $"{{{labels}}}}}, "
             + $"'spec': {{{more} 'running': false, 'memory': '64Mi', 'networks': [{{'name': 'lan', 'bridge': 'br0'}}], "
-            + "'disks': [{'name': 'root', 'size': '8Mi'}, {'name': 'data', 'size': '8Mi'}]}}");
+            + $"'disks': [{{{ofDisks} 'name': 'root', 'size': '8Mi'}}, {{{ofDisks} 'name': 'data', 'size': '8Mi'}}]}}}}");
         await Task.WhenAll(DisksOf(name).Select(
             disk => UntilAsync<ReplicatedVolume>(
                 $"{Api}/replicatedvolumes/{disk}", volume => volume.Status?.Phase == VolumePhase.Protected)));

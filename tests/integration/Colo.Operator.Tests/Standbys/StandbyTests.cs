@@ -67,6 +67,36 @@ public sealed class StandbyTests : TwoSiteTest
     }
 
     [Fact, Trait("Run", "rare")]
+    public async Task A_VM_with_three_copies_is_followed_on_two_nodes_and_then_on_three()
+    {
+        await First.Cluster.HostNodeAsync(Hosted.Agent, "c");
+        await First.CreateVmAsync(ofDisks: "'replicas': 3,");
+        await UntilThreeCopiesAsync(First);
+        await First.GuestAsync("write -P 1 0 4M");
+        await First.BackUpAsync();
+        await Second.FollowAsync();
+        (await Second.CaughtUpAsync()).Conditions[0].Status.ShouldBe("True");
+
+        await Second.Cluster.HostNodeAsync(Hosted.Agent, "c");
+        await UntilThreeCopiesAsync(Second);
+        await First.GuestAsync("write -P 2 1M 64k");
+        await First.BackUpAsync();
+        await First.StopOperatorAsync();
+        await Second.DoAsync("promote");
+
+        await ShouldHoldAsync(Second, (0, 1), (1, 2), (2, 1));
+        await UntilThreeCopiesAsync(Second);
+        string uid = (string)(await Second.Cluster.VolumeAsync("shop-data"))["metadata"]!["uid"]!;
+        foreach (string letter in (string[])["b", "c"])
+        {
+            (await Tool.RunAsync("cmp", Second.Cluster["a"].DiskPath(uid), Second.Cluster[letter].DiskPath(uid))).EnsureSuccess();
+        }
+
+        static Task UntilThreeCopiesAsync(Site site) =>
+            Task.WhenAll(Site.DisksOf("shop").Select(disk => site.Cluster.StatusIsAsync(disk, "copiesInSync", "3")));
+    }
+
+    [Fact, Trait("Run", "rare")]
     public async Task A_refused_promotion_changes_nothing_and_names_its_cause()
     {
         await First.CreateVmAsync(more: "'cloudInit': {'secretName': 'login'},");
