@@ -122,6 +122,7 @@ public sealed class SeedRangeTests
     [InlineData(90294)]
     [InlineData(90394)]
     [InlineData(90994)]
+    [InlineData(3_000_587)]
     [InlineData(3_020_009)]
     [InlineData(3_020_420)]
     [InlineData(3_050_004)]

@@ -185,8 +185,11 @@ internal sealed class WatchedLink(IReplicationLink inner, AgentParts parts) : Wr
 
         hasBegun = true;
         parts.World.Verifies.Heal(parts.World.Machine(PeerNode));
+
+        // A user's resync overwrites an unrelated copy only if that is incomplete. It sets any other aside.
+        bool isRequested = parts.World.Intent.Resync == PeerNode && report is { Record.Target.IsNone: false };
         parts.World.Ancestry.Begins(
-            parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage ? AttachMode.Auto : AttachMode.Full,
+            parts.Machine, parts.World.Machine(PeerNode), announcement, hasLineage && !isRequested ? AttachMode.Auto : AttachMode.Full,
             isRenamed: !announcement.IsEqual && !generationsAtReport.Contains(announcement.From));
         if (announcement.IsEqual)
         {
