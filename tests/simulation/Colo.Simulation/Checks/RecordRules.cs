@@ -65,7 +65,10 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
 
         // A primary that never got the answer to its Stale still holds I/O. A rebuild only returns to the record from before that.
         bool undoesUnseenStale = replaced is null && world.Machine(now.Primary).SuspendedAt is not null;
-        foreach (string node in now.Term == before.Term && !undoesUnseenStale ? now.Candidates.Except(before.Candidates) : [])
+
+        // A primary that was reverted together with the record cannot know that this is outdated.
+        VolumeRecord known = world.Machine(now.Primary).IsReverted ? replaced ?? before : before;
+        foreach (string node in now.Term == before.Term && !undoesUnseenStale ? now.Candidates.Except(known.Candidates) : [])
         {
             inSync(now, node);
             world.Coverage.Count(now.Candidates.Count > 1 ? Faults.PeerSteps.InSync : "case:a partner is in sync");
