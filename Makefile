@@ -105,11 +105,12 @@ faults: deps build ## Short runs of random kills, power cuts, fuzzing and chaos
 	@eng/deps.sh bench
 	@TESTS=faults JOBS=3 eng/test.sh
 
-vm: deps build ## Kill the nodes of VMs in lockstep 110 times, and measure checkpoints
+vm: deps build ## Kill the nodes of VMs in lockstep 130 times, and measure checkpoints
 	@ROUNDS=10 eng/demo-vm.sh
 	@eng/debian-guest/run.sh
 	@COLO_KILL_ROUNDS=100 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Vm.Tests -noColor -noLogo -showLiveOutput \
 		-parallel none -explicit on -method '*random_moment' -method '*Figures*'
+	@COLO_KILL_ROUNDS=20 tests/integration/Colo.Vm.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Vm.Tests -noColor -noLogo -method '*over_IPv6*'
 
 .PHONY: migration kvm bench-vm
 migration: deps build ## Kill at random in 50 migrations and 30 hot plugs, and measure the pause beside bare QEMU's (root)

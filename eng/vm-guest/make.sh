@@ -13,7 +13,7 @@ set -euo pipefail
 PATH=$PATH:/usr/sbin:/sbin
 readonly source=${0%/*} target=${1:?usage: eng/vm-guest/make.sh DIR}
 kernel=$(printf '%s\n' /boot/vmlinuz-*-cloud-* | sort -V | head -n 1)
-drivers=(virtio_pci virtio_blk virtio_net ext4 button evdev)
+drivers=(virtio_pci virtio_blk virtio_net 8021q ext4 button evdev)
 arguments="console=ttyS0 quiet no_timer_check panic=1 address=${GUEST_ADDRESS:-10.77.0.10/24} ${GUEST_ARGUMENTS:-}"
 root=$(mktemp -d) debian=$(mktemp -d) system=/ sectors=65536 pack=cat
 trap 'rm -rf "$root" "$debian"' EXIT

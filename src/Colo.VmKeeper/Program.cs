@@ -10,9 +10,14 @@ if (args is ["console", var directory])
 }
 
 PrivateFile.MakeDefault();
-if (args is [ReaderProgram.Verb, var socket, var user, var dhcpNamespace])
+if (args is [ReaderProgram.Verb, var user, var socket, var dhcpNamespace])
 {
     return await ReaderProgram.RunAsync(socket, user, dhcpNamespace);
+}
+
+if (args is [HolderProcess.Verb, var qemuUser, var job])
+{
+    return await HolderProgram.RunAsync(qemuUser, job);
 }
 
 if (args is [KvmProbe.Verb])

@@ -43,7 +43,7 @@ public sealed record HardwareProfile
     /// <summary>It has the agent's port, a panic device and a watchdog.</summary>
     public bool HasGuestAgent { get; init; }
 
-    /// <summary>A VM has either network offloads, or the legacy virtio that shortens checkpoints.</summary>
+    /// <summary>A VM has network offloads, and either vhost or the legacy virtio that shortens checkpoints.</summary>
     public bool HasOffloads { get; init; }
 
     /// <summary>Each disk has its own PCI address and can boot. So a further disk does not rename the guest's network cards.</summary>

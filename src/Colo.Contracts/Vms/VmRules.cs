@@ -31,7 +31,8 @@ public static class VmRules
         + " || !oldSelf.spec.running || !oldSelf.?status.?record.?machine.?offloads.orValue(false)";
 
     public const string NoLockstepWithOffloads =
-        "cannot become Lockstep while the VM runs with network offloads, whose packets QEMU cannot hold. Set running to false first";
+        "cannot become Lockstep while the VM runs with network offloads in the kernel (vhost), whose frames cannot be held. Set running "
+            + "to false first";
 
     /// <summary>A virtio disk has a serial number of 20 characters.</summary>
     internal const string DeviceNameAllowed = "1 to 20 lower-case letters, digits or '-'";

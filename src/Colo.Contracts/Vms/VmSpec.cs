@@ -209,7 +209,7 @@ public sealed record CpuSpec
 
 public sealed record ProtectionSpec
 {
-    /// <summary>Level of protection. You can change it while the VM runs, unless it has booted with network offloads.</summary>
+    /// <summary>Level of protection. You can change it while the VM runs, unless it has booted in mode Restart with network offloads.</summary>
     public ProtectionMode Mode { get; init; } = ProtectionMode.Restart;
 
     /// <summary>If true, a VM of mode Lockstep runs without its secondary VM. It is restarted if its node is lost.</summary>

@@ -254,10 +254,12 @@ public sealed record VmMachine
     /// <summary>The time zone of the hardware clock. Absent for UTC.</summary>
     public string? TimeZone { get; init; }
 
-    /// <summary>If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.</summary>
+    /// <summary>
+    /// If true, the virtio cards have offloads, and may use vhost. Such a VM must boot again before it can run in lockstep.
+    /// </summary>
     public bool Offloads { get; init; }
 
-    /// <summary>If true, the cards have only the offloads of every supported kernel, so the VM can migrate to an older one.</summary>
+    /// <summary>If true, the virtio cards have the offloads of every supported kernel, so the VM can migrate to an older one.</summary>
     public bool PortableOffloads { get; init; }
 
     /// <summary>If true, the VM has a disk with data for cloud-init.</summary>
@@ -280,6 +282,8 @@ public sealed record VmMachine
 
     [JsonIgnore]
     public HardwareProfile Profile => HardwareProfile.Of(HardwareVersion);
+
+    public bool HasOffloads(VmNetworkSpec card) => (Offloads || PortableOffloads) && card.Model == NetworkModel.Virtio;
 
     /// <summary>The disks for which the guest has a device.</summary>
     [JsonIgnore]

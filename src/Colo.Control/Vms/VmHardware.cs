@@ -25,7 +25,7 @@ internal static partial class VmHardware
             GenerationId = profile.HasIdentity ? VmIdentity.GenerationIdOf(input, disks, token) : null,
             GuestOS = spec.GuestOS,
             TimeZone = spec.TimeZone,
-            Offloads = HasOffloads(spec),
+            Offloads = HasOffloads(spec) && spec.Protection.Mode == ProtectionMode.Restart,
             PortableOffloads = HasOffloads(spec),
             Cpu = spec.Cpu with { Model = spec.EffectiveCpuModel },
             HasSeed = spec.CloudInit is not null,
@@ -106,8 +106,8 @@ internal static partial class VmHardware
             .OrderBy(disk => spec.Disks.TakeWhile(other => other.Name != disk.Name).Count()),
     ];
 
-    private static bool HasOffloads(VmSpec spec) => spec is { Profile.HasOffloads: true, Protection.Mode: ProtectionMode.Restart }
-        && spec.Networks.Any(network => network.Model == NetworkModel.Virtio);
+    private static bool HasOffloads(VmSpec spec) =>
+        spec.Profile.HasOffloads && spec.Networks.Any(network => network.Model == NetworkModel.Virtio);
 
     [GeneratedRegex(VmRules.MachineTypePattern, RegexOptions.ExplicitCapture, matchTimeoutMilliseconds: 1000)]
     private static partial Regex MachineType();

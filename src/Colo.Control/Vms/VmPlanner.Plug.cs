@@ -82,7 +82,7 @@ public static partial class VmPlanner
     /// <summary>The rules of the spec exclude these in mode Lockstep, but the VM may have booted with an earlier spec.</summary>
     private static string? UnfitForLockstep(VmMachine? machine) => machine switch
     {
-        { Offloads: true } => "network offloads, which lockstep cannot hold",
+        { Offloads: true } => "network offloads in the kernel (vhost), whose frames lockstep cannot hold",
         { Cpu.Cores: > VmRules.MaxLockstepCores } => $"more than {VmRules.MaxLockstepCores} cores, which lockstep does not allow",
         { Cpu.DependsOnNode: true } => "the processor of its node, which lockstep does not allow",
         not null when machine.Networks.Any(card => card.Trunk is not null) => "a trunk, whose frames lockstep cannot hold",

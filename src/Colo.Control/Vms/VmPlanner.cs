@@ -420,7 +420,7 @@ public static partial class VmPlanner
                         $"the secondary VM starts on {secondary.Node}{Detail(input.Secondary.Hosted?.Message)}")
                 : input.Secondary is not { Answers: true, State: VmState.Following } || input.Primary.State != VmState.Protected
                     ? NotProtected(VmStatusReason.SecondarySilent, $"the secondary VM on {secondary.Node} is not in lockstep")
-                : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}. It can send only IPv4 and ARP");
+                : Protected(input, $"runs on {node}, in lockstep with {secondary.Node}");
         }
 
         if (record.Migration is not null)

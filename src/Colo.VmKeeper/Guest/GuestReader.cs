@@ -83,18 +83,8 @@ internal sealed class GuestReader(KeeperOptions options, VmDirectory directory, 
 
     private ProcessStartInfo CommandFor(string socket, string dhcpNamespace)
     {
-        uint? user = QemuUser.Of($"{options.VmUid}/reader");
-        string host = Environment.ProcessPath!;
-        string[] arguments =
-        [
-            "--no-new-privs", "--inh-caps=-all",
-
-            // Root of a user namespace without other IDs can only give up its capabilities.
-            .. user is null && Environment.IsPrivilegedProcess ? ["--bounding-set=-all"] : Array.Empty<string>(),
-            host, .. Path.GetFileName(host) == "dotnet" ? [typeof(GuestReader).Assembly.Location] : Array.Empty<string>(),
-            ReaderProgram.Verb, socket, $"{user}", dhcpNamespace,
-        ];
-        ProcessStartInfo command = new("setpriv", arguments)
+        string[] words = [.. Unprivileged.CommandFor(ReaderProgram.Verb, QemuUser.Of($"{options.VmUid}/reader")), socket, dhcpNamespace];
+        ProcessStartInfo command = new(words[0], words[1..])
         {
             UseShellExecute = false,
             RedirectStandardInput = true,
@@ -108,8 +98,6 @@ internal sealed class GuestReader(KeeperOptions options, VmDirectory directory, 
             command.Environment.Remove(name);
         }
 
-        command.Environment["DOTNET_EnableDiagnostics"] = "0";
-        command.Environment["DOTNET_GCgen0size"] = "100000";
         return command;
 
         static bool IsUnneeded(string name) => name != "PATH" && !name.StartsWith("DOTNET_", StringComparison.Ordinal);

@@ -16,11 +16,13 @@ internal sealed record KeptVm(KeeperOptions Options, VmDirectory Directory, Qemu
 
     public VmNetworks Networks => LazyInitializer.EnsureInitialized(ref field, () => new(Machine, Options, Qemu.ConnectAsync));
 
+    public HolderProcess Holder { get; } = new(Directory, QemuUser.Of(Options.VmUid));
+
     public KeeperState Own => Stored.Own;
 
     public async Task DisconnectAndEnterAsync(VmState state, string reason)
     {
-        // The other VM may take over. This one must then not answer ARP, which the lockstep does not hold, with the same address.
+        // The other VM may take over. The end of the lockstep releases the held frames, which must not leave then.
         if (Own is { IsSecondary: false, State: not (VmState.Idle or VmState.Copying) })
         {
             await Task.WhenAny(Networks.DisconnectAsync());

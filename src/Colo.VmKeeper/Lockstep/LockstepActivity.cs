@@ -93,9 +93,8 @@ internal sealed class LockstepActivity(KeptVm vm, RunningActivity running, Memor
         vm.Qemu.ForgetLockstep();
         hold = new();
         appliedInterval = order.CheckpointInterval.ToTimeSpan();
-        await vm.Networks.DropUnheldFramesAsync(token);
         await vm.Firmware.WatchFlashAsync(lockstep.Monitor, token);
-        await lockstep.ProtectAsync(secondary, appliedInterval, token);
+        await lockstep.ProtectAsync(secondary, appliedInterval, vm.Holder, token);
     }
 
     private async Task WatchCopyAsync(LockstepCommands lockstep, CancellationToken token)
@@ -139,6 +138,7 @@ internal sealed class LockstepActivity(KeptVm vm, RunningActivity running, Memor
             throw new IOException("the primary VM has lost a bridge");
         }
 
+        await (vm.Machine.Networks.Count > 0 ? vm.Holder.RequireAsync(order.HeartbeatTimeout.ToTimeSpan(), token) : Task.CompletedTask);
         long count = vm.Qemu.Checkpoints;
         TimeSpan interval = order.CheckpointInterval.ToTimeSpan();
         TimeSpan limit = (interval > appliedInterval ? interval : appliedInterval) + order.HeartbeatTimeout.ToTimeSpan();
@@ -177,7 +177,7 @@ internal sealed class LockstepActivity(KeptVm vm, RunningActivity running, Memor
         await Task.WhenAny(vm.Networks.IsAnnounced ? Task.CompletedTask : vm.Networks.ConnectAsync(token));
         await lockstep.ContinueAsPrimaryAsync(token);
 
-        // The next step removes the filters of the taps, and retries if that fails.
+        // The next step announces the guest, and retries if that fails.
         vm.Networks.IsAnnounced = false;
         vm.Stored.Enter(VmState.Running);
     }

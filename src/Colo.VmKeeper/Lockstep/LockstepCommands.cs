@@ -6,8 +6,8 @@ using static Colo.VmKeeper.MemoryCopy;
 namespace Colo.VmKeeper;
 
 /// <summary>
-/// The QMP commands of QEMU's COLO. The primary connects to the secondary three times, each with TLS: to send its memory, to mirror the
-/// packets that the guest receives, and to get the secondary's answers, which it may compare with its own.
+/// The QMP commands of QEMU's COLO. The primary connects to the secondary with TLS to send its memory. If it compares packets, it
+/// also mirrors those that the guest receives, and gets the secondary's answers.
 /// </summary>
 internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmDirectory directory)
 {
@@ -22,6 +22,12 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
 
     /// <summary>Longer than any interval of checkpoints.</summary>
     private const int NeverMilliseconds = 3_600_000;
+
+    /// <summary>Begins the IDs of the sockets to <see cref="FrameHold"/>.</summary>
+    private const string Holder = Pair + "holder-";
+
+    /// <summary>Both ends of a stream of frames need the same value.</summary>
+    private const string HasHeader = "vnet_hdr_support";
 
     /// <summary>Leaves room for a busy node.</summary>
     private static readonly TimeSpan LastScanTime = TimeSpan.FromMilliseconds(50);
@@ -56,19 +62,20 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
             }
 
             await AddFilterAsync("filter-redirector", $"{Pair}from-primary{i}", i, "tx", ("indev", $"{Remote}input{i}"), token);
-            await AddFilterAsync("filter-redirector", $"{Pair}to-primary{i}", i, "rx", ("outdev", $"{Remote}output{i}"), token);
+            string output = endpoint.ComparesPackets ? $"{Remote}output{i}" : await AddNullAsync($"{Pair}null{i}", token);
+            await AddFilterAsync("filter-redirector", $"{Pair}to-primary{i}", i, "rx", ("outdev", output), token);
         }
 
         return endpoint;
     }
 
     /// <summary>On the primary. Begins to copy the memory. The guest's packets pass as before.</summary>
-    public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, CancellationToken token)
+    public async Task ProtectAsync(VmEndpoint secondary, TimeSpan interval, HolderProcess holder, CancellationToken token)
     {
         IPEndPoint address = AddressOf(secondary, packetPorts: 2 * machine.Networks.Count);
         await copy.PrepareAsync(secondary, "client", isLockstep: true, token);
         await SetIntervalAsync(interval, token);
-        foreach ((int at, int port) in secondary.PacketPorts.Index())
+        foreach ((int at, int port) in secondary.PacketPorts.Index().Where(_ => secondary.ComparesPackets))
         {
             // Only with reconnect-ms does QEMU connect in the background. Otherwise an unreachable node would stop the VM.
             string id = $"{Remote}{(at % 2 == 0 ? "input" : "output")}{at / 2}";
@@ -76,14 +83,16 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
             await AddSocketAsync(id, Tcp(secondary.Address, port), settings, token);
         }
 
-        await UntilAsync(
-            async () => !(await monitor.RunAsync("query-chardev", null, token)).Items
-                .Any(device => device["label"].Text.StartsWith(Remote, StringComparison.Ordinal)
-                    && device["filename"].Text.StartsWith("disconnected:", StringComparison.Ordinal)),
-            ConnectTimeout, $"{secondary.Address} cannot be reached", token);
+        await UntilConnectedAsync(Remote, $"{secondary.Address} cannot be reached", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
             await AddComparisonAsync(i, secondary.ComparesPackets, token);
+        }
+
+        if (machine.Networks.Count > 0)
+        {
+            holder.Start(secondary.ComparesPackets, machine.Networks.Select(machine.HasOffloads));
+            await UntilConnectedAsync(Holder, "the process that holds the guest's frames does not start", token);
         }
 
         await MemoryChannel.SendAsync(monitor, address, relay: secondary.RelayAddress.Length > 0 ? directory : null, token);
@@ -152,10 +161,10 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
     {
         await copy.CutConnectionsAsync(token);
 
-        // The comparison releases the packets that it holds, so it goes before the filters.
+        // The comparison returns its markers when it is removed. The filter that takes the released frames stays until the end.
+        await RemoveObjectsAsync(Pair + "filter", token);
         await StopScansAsync(token);
         await RemoveObjectsAsync(Pair + "compare", token);
-        await RemoveObjectsAsync(Pair + "filter", token);
         bool hasLeftColo = false;
         await UntilAsync(
             async () =>
@@ -233,53 +242,30 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
 
     private async Task AddComparisonAsync(int i, bool comparesPackets, CancellationToken token)
     {
-        // The comparison is no filter. Two local sockets lead the guest's packets to it and back.
-        foreach (string name in (string[])[$"held{i}", $"released{i}"])
+        foreach (string name in HolderProgram.Sockets)
         {
-            await AddSocketAsync($"{Pair}{name}-server", Unix(name), new() { ["server"] = true, ["wait"] = false }, token);
-            await AddSocketAsync($"{Pair}{name}-client", Unix(name), new() { ["server"] = false }, token);
+            await AddSocketAsync($"{Holder}{name}{i}", Unix($"{name}{i}"), new() { ["server"] = true, ["wait"] = false }, token);
         }
 
         await AddObjectAsync("iothread", $"{Pair}thread{i}", [], token);
         JsonObject compare = new()
         {
-            ["primary_in"] = $"{Pair}held{i}-client",
+            ["primary_in"] = $"{Holder}{HolderProgram.ToCompare}{i}",
             ["secondary_in"] = $"{Remote}output{i}",
-            ["outdev"] = $"{Pair}released{i}-client",
+            ["outdev"] = $"{Holder}{HolderProgram.Compared}{i}",
             ["iothread"] = $"{Pair}thread{i}",
             ["compare_timeout"] = comparesPackets ? CompareMilliseconds : PacketHold.InitialMilliseconds,
             ["expired_scan_cycle"] = ScanMilliseconds,
+            [HasHeader] = machine.HasOffloads(machine.Networks[i]),
         };
         if (!comparesPackets)
         {
             // A comparison releases nothing while its secondary is silent. It requests a checkpoint instead, which releases everything.
-            compare["secondary_in"] = await AddSilentSocketAsync($"silent{i}", token);
-            await DiscardOutputOfSecondaryAsync(i, token);
+            compare["secondary_in"] = $"{Pair}silent{i}";
+            await AddSocketAsync($"{Pair}silent{i}", Unix($"silent{i}"), new() { ["server"] = true, ["wait"] = false }, token);
         }
 
         await AddObjectAsync("colo-compare", $"{Pair}compare{i}", compare, token);
-    }
-
-    /// <summary>The secondary VM would block if its packets were not read. A comparison without a primary drops them.</summary>
-    private async Task DiscardOutputOfSecondaryAsync(int i, CancellationToken token)
-    {
-        JsonObject sink = new()
-        {
-            ["primary_in"] = await AddSilentSocketAsync($"sink-in{i}", token),
-            ["secondary_in"] = $"{Remote}output{i}",
-            ["outdev"] = await AddSilentSocketAsync($"sink-out{i}", token),
-            ["iothread"] = $"{Pair}thread{i}",
-            ["compare_timeout"] = NeverMilliseconds,
-            ["expired_scan_cycle"] = NeverMilliseconds,
-        };
-        await AddObjectAsync("colo-compare", $"{Pair}compare-sink{i}", sink, token);
-    }
-
-    /// <returns>The ID of a socket to which nothing connects.</returns>
-    private async Task<string> AddSilentSocketAsync(string name, CancellationToken token)
-    {
-        await AddSocketAsync(Pair + name, Unix(name), new() { ["server"] = true, ["wait"] = false }, token);
-        return Pair + name;
     }
 
     /// <summary>Without a comparison, the secondary VM gets no requests. The next checkpoint would discard its work on them.</summary>
@@ -290,8 +276,9 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
             await AddFilterAsync("filter-mirror", $"{Pair}filter-mirror{i}", i, "tx", ("outdev", $"{Remote}input{i}"), token);
         }
 
-        await AddFilterAsync("filter-redirector", $"{Pair}filter-release{i}", i, "rx", ("indev", $"{Pair}released{i}-server"), token);
-        await AddFilterAsync("filter-redirector", $"{Pair}filter-hold{i}", i, "rx", ("outdev", $"{Pair}held{i}-server"), token);
+        // The second filter drops each frame while no holder is connected.
+        await AddFilterAsync("filter-redirector", $"{Pair}release{i}", i, "rx", ("indev", $"{Holder}{HolderProgram.Released}{i}"), token);
+        await AddFilterAsync("filter-redirector", $"{Pair}filter-hold{i}", i, "rx", ("outdev", $"{Holder}{HolderProgram.Held}{i}"), token);
     }
 
     /// <summary>
@@ -330,6 +317,12 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
         }
     }
 
+    private Task UntilConnectedAsync(string prefix, string failure, CancellationToken token) => UntilAsync(
+        async () => !(await monitor.RunAsync("query-chardev", null, token)).Items
+            .Any(device => device["label"].Text.StartsWith(prefix, StringComparison.Ordinal)
+                && device["filename"].Text.StartsWith("disconnected:", StringComparison.Ordinal)),
+        ConnectTimeout, failure, token);
+
     private async Task<bool> IsInColoAsync(CancellationToken token) =>
         (await monitor.RunAsync("query-colo-status", null, token))["mode"].Text != "none";
 
@@ -341,11 +334,26 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
         return monitor.RunAsync("chardev-add", new() { ["id"] = id, ["backend"] = backend }, token);
     }
 
+    private async Task<string> AddNullAsync(string id, CancellationToken token)
+    {
+        await monitor.RunAsync(
+            "chardev-add", new() { ["id"] = id, ["backend"] = new JsonObject { ["type"] = "null", ["data"] = new JsonObject() } }, token);
+        return id;
+    }
+
     /// <param name="queue">tx: packets for the guest. rx: packets of the guest.</param>
     private Task<QmpValue> AddFilterAsync(
-        string type, string id, int network, string queue, (string Name, string Id) device, CancellationToken token) =>
-        AddObjectAsync(
-            type, id, new() { ["netdev"] = $"net{machine.NumberOfCard(network)}", ["queue"] = queue, [device.Name] = device.Id }, token);
+        string type, string id, int network, string queue, (string Name, string Id) device, CancellationToken token)
+    {
+        JsonObject filter = new()
+        {
+            ["netdev"] = $"net{machine.NumberOfCard(network)}",
+            ["queue"] = queue,
+            [device.Name] = device.Id,
+            [HasHeader] = machine.HasOffloads(machine.Networks[network]),
+        };
+        return AddObjectAsync(type, id, filter, token);
+    }
 
     private Task<QmpValue> AddObjectAsync(string type, string id, JsonObject properties, CancellationToken token)
     {

@@ -82,8 +82,6 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
 
     public Task DisconnectAsync() => tap.SetDownAsync();
 
-    public Task DropUnheldFramesAsync(CancellationToken token) => tap.DropUnheldFramesAsync(token);
-
     /// <summary>The tap of another VM may still hold the bridge below the MTU of its other ports.</summary>
     private static int MtuFor(JsonNode bridge, JsonNode[] ports)
     {

@@ -11,6 +11,4 @@ internal interface INetworkBackend
     Task ConnectAsync(CancellationToken token);
 
     Task DisconnectAsync();
-
-    Task DropUnheldFramesAsync(CancellationToken token);
 }

@@ -29,6 +29,4 @@ internal sealed class RoutedTap(VmNetworkSpec network, TapDevice tap) : INetwork
     }
 
     public Task DisconnectAsync() => tap.SetDownAsync();
-
-    public Task DropUnheldFramesAsync(CancellationToken token) => tap.DropUnheldFramesAsync(token);
 }

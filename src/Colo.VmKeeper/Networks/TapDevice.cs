@@ -7,11 +7,11 @@ using Microsoft.Win32.SafeHandles;
 namespace Colo.VmKeeper;
 
 /// <summary>QEMU creates the tap, so it vanishes with QEMU. A secondary's tap stays down.</summary>
-internal sealed class TapDevice(string vmUid, long instanceToken, int index, bool offloads)
+internal sealed class TapDevice(string vmUid, long instanceToken, int index, bool offloads, bool vhost = false)
 {
     public const string Prefix = "colo";
 
-    /// <summary>The filters of a lockstep come first, with the priorities 1 to 4. They pass no tagged frame.</summary>
+    /// <summary>The tap of a VM that has booted with 0.1.0 may have filters with the priorities 1 to 4.</summary>
     private const int AnnouncementPriority = 5, NestedTagsPriority = 6;
 
     /// <summary>Classic BPF. The kernel has moved the first tag out of the frame, so the protocol is what follows that tag.</summary>
@@ -22,22 +22,16 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
         + "32 0 0 4294963260,21 0 1 33024," // drop unless the tag is 0x8100 (SKF_AD_VLAN_TPID)
         + "6 0 0 0,6 0 0 2"; // pass, drop
 
-    /// <summary>
-    /// Filters for `tc`, in their order. Each is a classic BPF program that only returns its verdict: 0 passes, 2 drops. A frame with a
-    /// VLAN tag has the protocol of that tag. QEMU announces the VM with RARP.
-    /// </summary>
-    private static readonly (string Protocol, int Verdict)[] LockstepFilters = [("ip", 0), ("arp", 0), ("rarp", 0), ("all", 2)];
-
     /// <summary>The name of an interface has at most 15 characters.</summary>
     public string Name { get; } =
         $"{Prefix}{Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{vmUid}/{instanceToken}")), 0, 5)}{index}";
 
-    /// <summary>The filters of a lockstep see only packets that pass QEMU's own network code, without offloads.</summary>
+    /// <summary>With vhost, the frames bypass QEMU's filters, so a lockstep could not hold them.</summary>
     public IEnumerable<string> QemuArguments =>
     [
         "-netdev",
         $"tap,id=net{index},ifname={Name},script=no,downscript=no,"
-            + (offloads ? $"{QemuCommand.VhostIfAvailable},vnet_hdr=on" : "vhost=off,vnet_hdr=off"),
+            + $"{(offloads && vhost ? QemuCommand.VhostIfAvailable : "vhost=off")},vnet_hdr={(offloads ? "on" : "off")}",
     ];
 
     /// <summary>A running QEMU may not create a tap, so it gets the only descriptor of one. It may not open vhost either.</summary>
@@ -65,23 +59,13 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
 
     public Task SetDownAsync() => Tool.IpAsync($"link set dev {Name} down", CancellationToken.None);
 
-    public async Task DropUnheldFramesAsync(CancellationToken token)
-    {
-        await RemoveTemporaryFiltersAsync(token);
-        await AddQueueAsync(token);
-        foreach ((int at, (string protocol, int verdict)) in LockstepFilters.Index())
-        {
-            await SetFilterAsync(at + 1, $"{protocol} bpf direct-action", $"1,6 0 0 {verdict}", [], token);
-        }
-    }
-
     /// <summary>
     /// A bridge checks only the first 802.1Q tag, and removes it on a port with that VLAN untagged. The next switch would obey a second
     /// tag. This filter stays until the tap vanishes.
     /// </summary>
     public async Task DropNestedTagsAsync(CancellationToken token)
     {
-        await AddQueueAsync(token);
+        await Tool.RunAsync("tc", ["qdisc", "replace", "dev", Name, "ingress"], token);
         await SetFilterAsync(NestedTagsPriority, "all bpf direct-action", NestedTagsProgram, [], token);
     }
 
@@ -89,7 +73,7 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
     public Task TagAnnouncementsAsync(int vlan, CancellationToken token) => SetFilterAsync(
         AnnouncementPriority, "rarp bpf", $"1,6 0 0 {uint.MaxValue}", ["action", "vlan", "push", "id", $"{vlan}"], token);
 
-    /// <summary>Removes the last filter first, because that of a lockstep drops all that the others have not passed.</summary>
+    /// <summary>Removes the last filter first, because it may drop all that the others have not passed.</summary>
     public async Task RemoveTemporaryFiltersAsync(CancellationToken token)
     {
         string filters = await Tool.RunAsync("tc", ["filter", "show", "dev", Name, "ingress"], token);
@@ -101,8 +85,6 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
             }
         }
     }
-
-    private Task<string> AddQueueAsync(CancellationToken token) => Tool.RunAsync("tc", ["qdisc", "replace", "dev", Name, "ingress"], token);
 
     private Task<string> SetFilterAsync(int priority, string kind, string program, string[] actions, CancellationToken token) =>
         Tool.RunAsync(

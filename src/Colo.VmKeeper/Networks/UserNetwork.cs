@@ -45,9 +45,6 @@ internal sealed class UserNetwork(VmNetworkSpec network, int index, Func<Cancell
 
     public Task DisconnectAsync() => SetDiscardAsync("on", CancellationToken.None);
 
-    /// <summary>Without IPv6, this network passes on nothing but IPv4.</summary>
-    public Task DropUnheldFramesAsync(CancellationToken token) => Task.CompletedTask;
-
     /// <summary>The columns are kind, descriptor, local address and local port.</summary>
     private static bool IsForwarded(VmPortSpec port, string sockets) => sockets.Split('\n').Any(line =>
         line.Split(' ', StringSplitOptions.RemoveEmptyEntries) is [var kind, _, _, var local, ..]

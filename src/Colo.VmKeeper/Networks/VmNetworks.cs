@@ -41,7 +41,7 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
     /// <exception cref="IOException">A network is missing.</exception>
     public Task PrepareAsync(CancellationToken token) => ForEachAsync(backend => backend.PrepareAsync(token));
 
-    /// <summary>Call this only for a VM without a secondary. It also removes the filters of a lockstep.</summary>
+    /// <summary>Call this only for a VM without a secondary.</summary>
     /// <exception cref="IOException">A network is missing. The others are connected.</exception>
     public async Task ConnectAsync(CancellationToken token)
     {
@@ -54,10 +54,6 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
         IsAnnounced = false;
         return ForEachAsync(backend => backend.DisconnectAsync());
     }
-
-    /// <summary>QEMU holds only IPv4. Any other answer could confirm a write that the secondary VM has not made.</summary>
-    /// <exception cref="IOException">The kernel lacks the filters.</exception>
-    public Task DropUnheldFramesAsync(CancellationToken token) => ForEachAsync(backend => backend.DropUnheldFramesAsync(token));
 
     public long CountSentPackets() => Machine.Networks.Select(TapOf).Sum(tap => tap.CountPacketsOfGuest());
 
@@ -117,7 +113,7 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
     };
 
     private TapDevice TapOf(VmNetworkSpec network, int index) =>
-        new(options.VmUid, options.Token, network.Slot ?? index, Machine.Offloads && network.Model == NetworkModel.Virtio);
+        new(options.VmUid, options.Token, network.Slot ?? index, Machine.HasOffloads(network), vhost: Machine.Offloads);
 
     private INetworkBackend BackendOf(VmNetworkSpec network, int index)
     {

@@ -64,7 +64,8 @@ internal static class QemuCommand
         line = line.Replace(QemuFiles.FirmwareMark, "'\"$firmware\"'", StringComparison.Ordinal);
         string setZone = words.Any(word => word.StartsWith(LocalClock, StringComparison.Ordinal)) ? SetZone(timeZone) : "";
         string tpm = words.Contains(Swtpm.Backend, StringComparer.Ordinal) ? Swtpm.StartScript(qemu, user) : "";
-        return $"{checkPlugin}{findFirmware}{setZone}{tpm}{sampler}{FindVhost}\n{findOffloads}{PreloadFor(words)}"
+        string holder = words.Contains("-netdev", StringComparer.Ordinal) ? HolderProcess.StartScript(user) : "";
+        return $"{checkPlugin}{findFirmware}{setZone}{tpm}{sampler}{holder}{FindVhost}\n{findOffloads}{PreloadFor(words)}"
             + (user is null ? $"exec {line}\n" : $"{findOption}\nexec {line} ${{as}}{user}:{user}\n");
     }
 

@@ -1,8 +1,5 @@
-using System.Globalization;
 using System.Net.Sockets;
-using System.Reflection;
 using System.Runtime.InteropServices;
-using Colo.Linux;
 using Colo.Linux.Devices;
 
 namespace Colo.VmKeeper;
@@ -25,13 +22,7 @@ internal static class ReaderProgram
             using DescriptorSocket keeper = DescriptorSocket.Connect(keeperSocket);
             using DhcpServer? dhcp = dhcpNamespace.Length > 0 ? await DhcpServer.OpenAsync(dhcpNamespace) : null;
             TextWriter output = Console.Out;
-            if (user.Length > 0)
-            {
-                LoadLibraries(typeof(ReaderProgram).Assembly, new(StringComparer.Ordinal));
-                OwnUser.Become(uint.Parse(user, CultureInfo.InvariantCulture));
-            }
-
-            OwnUser.RequireNoCapability();
+            Unprivileged.Become(user);
             await output.WriteLineAsync(Ready);
             Task agents = Task.Factory.StartNew(
                 () => ServeAgents(keeper), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
@@ -57,19 +48,6 @@ internal static class ReaderProgram
         while (keeper.Receive() is { Descriptors: [var answers, var guest] })
         {
             _ = AgentTranslator.RunAsync(Adopt(answers), Adopt(guest));
-        }
-    }
-
-    /// <summary>On one machine, the program and .NET may lie in a home directory, which the new user cannot enter.</summary>
-    private static void LoadLibraries(Assembly assembly, HashSet<string> seen)
-    {
-        foreach (AssemblyName name in assembly.GetReferencedAssemblies())
-        {
-            bool isBasic = Paths.Exists(Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), $"{name.Name}.dll"));
-            if ((isBasic || name.Name is "Colo.Linux") && seen.Add(name.FullName))
-            {
-                LoadLibraries(Assembly.Load(name), seen);
-            }
         }
     }
 }

@@ -104,7 +104,7 @@ public sealed class ConfinementTests
         using Socket keeper = UnixListener.Open(directory.File("s"), SocketType.Seqpacket);
 
         ToolResult result = await Testing.Tool.RunAsync(
-            "setpriv", limit, Built.Program("Colo.VmKeeper", "colo-vm-keeper"), ReaderProgram.Verb, directory.File("s"), "65534", "");
+            "setpriv", limit, Built.Program("Colo.VmKeeper", "colo-vm-keeper"), ReaderProgram.Verb, "65534", directory.File("s"), "");
 
         result.ExitCode.ShouldBe(1);
         result.Output.ShouldContain(reason);

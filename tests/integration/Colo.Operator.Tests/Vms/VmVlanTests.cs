@@ -33,19 +33,18 @@ public sealed class VmVlanTests(VmCluster vms) : IClassFixture<VmCluster>
     }
 
     [Theory]
-    [InlineData("'bridge': 'br0', 'vlan': 0", "Restart", "vlan")]
-    [InlineData("'bridge': 'br0', 'vlan': 4095", "Restart", "4094")]
-    [InlineData("'bridge': 'br0', 'trunk': '10,4095'", "Restart", "trunk")]
-    [InlineData("'bridge': 'br0', 'trunk': '20-10'", "Restart", "in ascending order")]
-    [InlineData("'bridge': 'br0', 'trunk': '10'", "Lockstep", "cannot have a trunk in mode Lockstep")]
-    [InlineData("'networkAttachmentDefinition': 'lan', 'vlan': 10", "Restart", "only with a bridge")]
-    [InlineData("'trunk': '10'", "Restart", "only with a bridge")]
-    public async Task The_API_server_and_the_rules_reject_the_same_cards(string card, string mode, string reason)
+    [InlineData("'bridge': 'br0', 'vlan': 0", "vlan")]
+    [InlineData("'bridge': 'br0', 'vlan': 4095", "4094")]
+    [InlineData("'bridge': 'br0', 'trunk': '10,4095'", "trunk")]
+    [InlineData("'bridge': 'br0', 'trunk': '20-10'", "in ascending order")]
+    [InlineData("'networkAttachmentDefinition': 'lan', 'vlan': 10", "only with a bridge")]
+    [InlineData("'trunk': '10'", "only with a bridge")]
+    public async Task The_API_server_and_the_rules_reject_the_same_cards(string card, string reason)
     {
         JsonNode vm = Json(
             $$$"""
             {'apiVersion': 'colo.dev/v1alpha1', 'kind': 'ProtectedVirtualMachine', 'metadata': {'name': 'bad'},
-             'spec': {'memory': '1Gi', 'protection': {'mode': '{{{mode}}}'}, 'networks': [{'name': 'lan', {{{card}}} }],
+             'spec': {'memory': '1Gi', 'networks': [{'name': 'lan', {{{card}}} }],
                       'disks': [{'name': 'root', 'volume': 'bad'}] } }
             """);
 

@@ -29,6 +29,8 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
 
     public static string AddressOf(VmInstance instance) => instance.Node == "node-a" ? "10.244.0.2" : "10.244.0.3";
 
+    public VmProcesses ProcessesOf(VmInstance instance) => new(Layout, instance.Node, vm!.Metadata.Uid!, instance.Token);
+
     /// <summary>Also starts a server outside the pods, which answers on port 80 with the address of its client.</summary>
     /// <returns>The output of `vm up`.</returns>
     public async Task<string> BootAsync(string protection)
@@ -136,7 +138,7 @@ internal sealed class NetworkedVm(bool inPods, bool hasAgent = false) : IAsyncDi
         directory.Dispose();
     }
 
-    private VmDirectory PrimaryFiles => new VmProcesses(Layout, Record.Primary!.Node, vm!.Metadata.Uid!, Record.Primary.Token).Files;
+    private VmDirectory PrimaryFiles => ProcessesOf(Record.Primary!).Files;
 
     private RunningTool StartOutside(params string[] command) => StartIn("hub", command);
 

@@ -64,8 +64,6 @@ public sealed class VlanTests : IAsyncLifetime
         string[] frames = [Tag1 + Arp, Tag20 + Arp, Tag0 + Arp, Ipv6, Arp];
         (await ArrivalsAsync(card, frames)).ShouldBe("- - 10 10 10");
 
-        await card.Networks.DropUnheldFramesAsync(Token);
-        (await ArrivalsAsync(card, frames)).ShouldBe("- - - - 10");
         card.Networks.IsAnnounced = false;
         await card.Networks.ConnectAsync(Token);
         (await ArrivalsAsync(card, [Tag10 + Tag20 + Arp, .. frames])).ShouldBe("- - - 10 10 10");
