@@ -403,9 +403,10 @@ internal static class RecordRecovery
         bool MayBePeer(string node) => node == primary.PeerNode || primary.FormerPeers.Any(peer => peer.Node == node);
     }
 
-    /// <summary>The primary has acknowledged no write since it read that this copy is in sync.</summary>
+    /// <summary>The primary knows this copy as InSync, and acknowledges no write before it has written the record again.</summary>
     private static bool IsAwaitedBy(ObservedReplica primary, ObservedReplica copy) =>
-        primary.PeerOf(copy.Node) is { Awaited: true } && copy.IsSecondaryOf(primary.Term) && copy.HighestTerm <= primary.Term;
+        (primary.AwaitsSecondary || primary.State == ReplicaState.Faulted) && primary.PeerOf(copy.Node) is { Candidate: true }
+        && copy.IsSecondaryOf(primary.Term) && copy.HighestTerm <= primary.Term;
 
     /// <summary>Equal generations prove InSync, because a primary begins a new one before it serves degraded.</summary>
     private static bool WaitsWithSameContent(ObservedReplica primary, ObservedReplica secondary) =>

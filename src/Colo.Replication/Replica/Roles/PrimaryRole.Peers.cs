@@ -37,6 +37,7 @@ public sealed partial class PrimaryRole
                 Node = peer.Node,
                 Connected = true,
                 Complete = peer.IsInSync,
+                Candidate = replica.Record?.IsInSync(peer.Node) == true,
                 Resync = resync,
                 ResyncedBytes = peer.Resync?.TotalBytes ?? 0,
                 BytesOutOfSync = peer.IsInSync || resync is null ? 0 : resync.TotalBytes - resync.DoneBytes,
@@ -50,7 +51,7 @@ public sealed partial class PrimaryRole
             {
                 Node = node,
                 Rejected = link.IsRejected,
-                Awaited = replica.ServeState == ServeState.Waiting && replica.Record?.IsInSync(node) == true,
+                Candidate = replica.Record?.IsInSync(node) == true,
                 AttachFailure = link.AttachFailure ?? replica.ReasonOfDeparture(node)
                     ?? link.Failure,
             };
