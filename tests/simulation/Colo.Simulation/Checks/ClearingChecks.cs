@@ -110,7 +110,7 @@ internal sealed class ClearingChecks(SimWorld world)
     {
         if (machine is not { Agent.Volume.Primary.Replica.ServeState: ServeState.Replicating, Lineage.Record.Base.IsNone: true }
             || peer is not { IsRunning: true, HasLostWrites: false, State.Spec.Role: Role.Secondary }
-            || !EqualCopies.AreComparable(world, machine, peer))
+            || peer.State.Spec.Term != machine.State!.Spec.Term || !EqualCopies.AreComparable(world, machine, peer))
         {
             return;
         }

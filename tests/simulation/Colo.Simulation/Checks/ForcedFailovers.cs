@@ -103,6 +103,11 @@ internal sealed class ForcedFailovers(SimWorld world)
         foreach (string node in before.Candidates.Prepend(before.Primary).Where(node => !IsComplete(now, node)))
         {
             MarkStale(node, wasPrimary: node == before.Primary);
+            if (replaced?.Revision == before.Revision && !IsComplete(replaced, node))
+            {
+                // A person has made it Stale. The primary writes to it until it reads that.
+                Rejoins(node);
+            }
         }
     }
 
@@ -214,15 +219,18 @@ internal sealed class ForcedFailovers(SimWorld world)
         sectors.UnionWith(Enumerable.Range((int)(range.Offset / Medium.SectorBytes), (int)(range.Length / Medium.SectorBytes)));
     }
 
-    /// <summary>A guest sent a write to a primary after another node was promoted.</summary>
+    /// <summary>A guest sent a write to a primary after another node was promoted. A third copy may still take it.</summary>
     public void Late(Machine machine, int first, int count, WriteEntry entry)
     {
-        if (!late.TryGetValue(machine.Node, out List<(int First, int Count, WriteEntry Entry)>? entries))
+        foreach (Machine copy in world.Machines.Where(m => m.State?.Spec.Term == machine.State?.Spec.Term))
         {
-            late[machine.Node] = entries = [];
-        }
+            if (!late.TryGetValue(copy.Node, out List<(int First, int Count, WriteEntry Entry)>? entries))
+            {
+                late[copy.Node] = entries = [];
+            }
 
-        entries.Add((first, count, entry));
+            entries.Add((first, count, entry));
+        }
     }
 
     /// <summary>Called before a copy serves. If it is stale, the register model is reset to its content.</summary>

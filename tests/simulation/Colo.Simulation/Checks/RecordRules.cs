@@ -13,7 +13,8 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
     /// <param name="replaced">The stored record. After a fault it may be missing or outdated.</param>
     /// <param name="now">The new record.</param>
     /// <param name="trustsSwap">A person has swapped the roles in the record, and the writer has never seen the real ones.</param>
-    public void Changed(VolumeRecord? before, VolumeRecord? replaced, VolumeRecord now, bool trustsSwap)
+    /// <param name="isUninformed">The writer is a control plane that has never seen <paramref name="before"/>.</param>
+    public void Changed(VolumeRecord? before, VolumeRecord? replaced, VolumeRecord now, bool trustsSwap, bool isUninformed)
     {
         bool isAccepted = before is not null && world.Forced.IsAccepted(before, replaced, now);
         world.Forced.Changes(before, replaced, now);
@@ -67,7 +68,9 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
         bool undoesUnseenStale = replaced is null && world.Machine(now.Primary).SuspendedAt is not null;
 
         // A primary that was reverted together with the record cannot know that this is outdated.
-        VolumeRecord known = world.Machine(now.Primary).IsReverted ? replaced ?? before : before;
+        // A control plane that never saw the real record cannot know of an edit.
+        bool isMisled = world.Machine(now.Primary).IsReverted || (isUninformed && replaced?.Revision == before.Revision);
+        VolumeRecord known = isMisled ? replaced ?? before : before;
         foreach (string node in now.Term == before.Term && !undoesUnseenStale ? now.Candidates.Except(known.Candidates) : [])
         {
             inSync(now, node);

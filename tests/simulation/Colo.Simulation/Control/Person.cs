@@ -47,7 +47,8 @@ internal sealed class Person(SimWorld world)
             await watcher.Time.DelayAsync(TimeSpan.FromSeconds(1));
         }
 
-        if (world.Intent.Failover is null && (WaitsForNodeWithoutCopy() || HasSwappedRoles()) && world.Arbiter.Stored is { } stored)
+        if (world.Intent.Failover is null && (WaitsForNodeWithoutCopy() || HasSwappedRoles())
+            && (world.Arbiter.Stored ?? world.Arbiter.Record) is { } stored)
         {
             world.Trace.Log("the user forces the failover that the status names");
             world.Coverage.Count("end:forced after a restore or an edit");
@@ -69,13 +70,14 @@ internal sealed class Person(SimWorld world)
     }
 
     /// <summary>
-    /// The restored object has the finalizer of a node without a copy, whose pool may be unmounted for all that the control plane knows.
-    /// The primary has lost its secondary and cannot record that, so it does not prove that it has the newest copy.
+    /// The restored or emptied object has the finalizer of a node without a copy, whose pool may be unmounted for all that the control
+    /// plane knows.
+    /// The primary has restarted or lost its secondary, and cannot record that, so it does not prove that it has the newest copy.
     /// </summary>
     private bool WaitsForNodeWithoutCopy() =>
         world.Operator!.Situation == VolumeState.RecordLost
-        && world.Arbiter is { Record: { } newest, Stored: { } stored } && stored.Revision < newest.Revision
-        && ReplicaOf(newest.Primary).Primary?.Replica.ServeState == ServeState.Suspended
+        && world.Arbiter.Record is { } newest && (world.Arbiter.Stored?.Revision ?? 0) < newest.Revision
+        && ReplicaOf(newest.Primary).Primary?.Replica.ServeState is ServeState.Suspended or ServeState.Confirming
         && world.Arbiter.Finalizers.Any(node => world.Machine(node).Medium is null
             && world.Operator.Message.Contains($"Waiting for {node}, which may hold the newest copy", StringComparison.Ordinal));
 

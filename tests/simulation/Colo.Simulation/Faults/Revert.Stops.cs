@@ -50,6 +50,8 @@ internal sealed partial class Revert
             await Task.WhenAll(stopped, StopAsync(second));
 
             // The control plane may replace a copy that stays away, or discard the writes after a checkpoint.
+            // It awaits a stopped primary for 30 s after its last answer, and then fails over.
+            mayBecomeStale |= Record.Term > before.Term && gap > TimeSpan.FromSeconds(28);
             if (Record.SecondaryState != SecondaryState.InSync && Record.RollbackTerm == before.RollbackTerm && !world.Profile.HasSpareNode
                 && !mayBecomeStale)
             {

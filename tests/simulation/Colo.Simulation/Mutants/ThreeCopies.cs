@@ -122,7 +122,7 @@ internal static class ThreeCopies
         {
             foreach (PeerReport peer in observed.Volume?.Peers ?? [])
             {
-                peer.Awaited = false;
+                peer.Candidate = false;
             }
 
             return observed;

@@ -116,7 +116,7 @@ internal sealed class SimArbiter(Dice dice, RecordRules rules, Trace trace)
             return;
         }
 
-        rules.Changed(Record, Stored, next, trustsSwap);
+        rules.Changed(Record, Stored, next, trustsSwap, isUninformed);
         former.Add(next);
         if (Stored is not null)
         {
