@@ -314,7 +314,7 @@ spec:
                 minItems: 1
                 maxItems: 8
               networks:
-                description: The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network. This field must be a list of 0 to 4 entries. It can have slots only with hardware version 3, and must not share one. It must have different names. It must not have both a bridge and a networkAttachmentDefinition. It must all have a bridge if one has, because the VM's pod is then on the network of its node. It can have a vlan or a trunk only with a bridge. With Multus, the NetworkAttachmentDefinition sets the VLAN. It must list the VLANs of a trunk in ascending order. It cannot have a trunk in mode Lockstep, because QEMU cannot hold back tagged frames. Use one interface for each VLAN. It must have at most one interface on the pod network. It can have ports on only one interface, because a Service leads to one address. It cannot have an address on the pod network, which gives each guest 10.0.2.15. It must not repeat a port or the name of a port.
+                description: The network interfaces. One that names no bridge and no networkAttachmentDefinition is on the pod network. This field must be a list of 0 to 4 entries. It can have slots only with hardware version 3, and must not share one. It must have different names. It must not have both a bridge and a networkAttachmentDefinition. It must all have a bridge if one has, because the VM's pod is then on the network of its node. It can have a vlan or a trunk only with a bridge. With Multus, the NetworkAttachmentDefinition sets the VLAN. It must list the VLANs of a trunk in ascending order. It must have at most one interface on the pod network. It can have ports on only one interface, because a Service leads to one address. It cannot have an address on the pod network, which gives each guest 10.0.2.15. It must not repeat a port or the name of a port.
                 type: array
                 items:
                   type: object
@@ -446,7 +446,7 @@ spec:
                 type: object
                 properties:
                   mode:
-                    description: "Level of protection. You can change it while the VM runs, unless it has booted with network offloads. Restart: The VM boots again on the other node of its disks. Lockstep: A secondary VM runs on the other node and continues. Open TCP connections survive."
+                    description: "Level of protection. You can change it while the VM runs, unless it has booted in mode Restart with network offloads. Restart: The VM boots again on the other node of its disks. Lockstep: A secondary VM runs on the other node and continues. Open TCP connections survive."
                     type: string
                     enum:
                     - Restart
@@ -628,9 +628,6 @@ spec:
             - rule: "self.networks.all(n, !has(n.trunk) || n.trunk.findAll('[0-9]+').map(id, int(id)).isSorted())"
               message: must list the VLANs of a trunk in ascending order
               fieldPath: .networks
-            - rule: "self.protection.mode != 'Lockstep' || self.networks.all(n, !has(n.trunk))"
-              message: cannot have a trunk in mode Lockstep, because QEMU cannot hold back tagged frames. Use one interface for each VLAN
-              fieldPath: .networks
             - rule: "self.networks.filter(n, !has(n.bridge) && !has(n.networkAttachmentDefinition)).size() <= 1"
               message: must have at most one interface on the pod network
               fieldPath: .networks
@@ -743,10 +740,10 @@ spec:
                         description: The time zone of the hardware clock. Absent for UTC.
                         type: string
                       offloads:
-                        description: If true, the network cards use vhost and offloads. Such a VM must boot again before it can run in lockstep.
+                        description: If true, the virtio cards have offloads, and may use vhost. Such a VM must boot again before it can run in lockstep.
                         type: boolean
                       portableOffloads:
-                        description: If true, the cards have only the offloads of every supported kernel, so the VM can migrate to an older one.
+                        description: If true, the virtio cards have the offloads of every supported kernel, so the VM can migrate to an older one.
                         type: boolean
                       hasSeed:
                         description: If true, the VM has a disk with data for cloud-init.
@@ -1325,5 +1322,5 @@ spec:
                 format: int64
         x-kubernetes-validations:
         - rule: "self.spec.protection.mode != 'Lockstep' || oldSelf.spec.protection.mode == 'Lockstep' || !self.spec.running || !oldSelf.spec.running || !oldSelf.?status.?record.?machine.?offloads.orValue(false)"
-          message: cannot become Lockstep while the VM runs with network offloads, whose packets QEMU cannot hold. Set running to false first
+          message: cannot become Lockstep while the VM runs with network offloads in the kernel (vhost), whose frames cannot be held. Set running to false first
           fieldPath: .spec.protection.mode
