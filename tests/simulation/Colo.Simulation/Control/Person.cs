@@ -47,7 +47,7 @@ internal sealed class Person(SimWorld world)
             await watcher.Time.DelayAsync(TimeSpan.FromSeconds(1));
         }
 
-        if (world.Intent.Failover is null && (WaitsForNodeWithoutCopy() || HasSwappedRoles())
+        if (world.Intent.Failover is not { AcceptDataLoss: true } && (WaitsForNodeWithoutCopy() || HasSwappedRoles())
             && (world.Arbiter.Stored ?? world.Arbiter.Record) is { } stored)
         {
             world.Trace.Log("the user forces the failover that the status names");
