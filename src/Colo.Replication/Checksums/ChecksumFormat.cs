@@ -65,6 +65,9 @@ internal readonly record struct BlockSum(uint Bits)
     public BlockSum Expected => new(Bits & ~DamagedBit);
 
     public static BlockSum Of(ReadOnlySpan<byte> block) => new(Math.Max(Crc32C.OfBlock(block) & ~DamagedBit, Spoiled.Expected.Bits + 1));
+
+    /// <summary>The generated method would print the properties of this type without end.</summary>
+    public override string ToString() => $"{Bits:x8}";
 }
 
 /// <param name="Uncovered">The extents of an <see cref="ActivityLog"/> whose checksums may be missing or outdated.</param>
