@@ -163,6 +163,7 @@ internal sealed partial class DamageChecks(SimWorld world)
         if (requests.GetValueOrDefault(machine.Process!) == 0 && machine.Disk.Errors == 0 && machine.Medium.Checksums!.Damage.IsEmpty)
         {
             damage.Marked.UnionWith(reported);
+            damage.Marked.RemoveWhere(block => !reported.Contains(block) && !damage.IsStored(block));
             foreach ((int block, object? writer) in damage.Suspects.ToArray())
             {
                 _ = writer == machine.OpenDisk && !damage.IsStored(block) && !reported.Contains(block) && damage.Suspects.Remove(block);
