@@ -127,6 +127,7 @@ public sealed class SeedRangeTests
     [InlineData(3_000_587)]
     [InlineData(3_020_009)]
     [InlineData(3_020_420)]
+    [InlineData(3_030_097)]
     [InlineData(3_030_210)]
     [InlineData(3_030_248)]
     [InlineData(3_040_155)]

@@ -170,7 +170,7 @@ internal sealed class Run
 
             await person.HelpAsync(watcher);
 
-            hasWaitedLong |= WaitsForUnusableSecondary();
+            hasWaitedLong |= WaitsForUnusableSecondary() || WaitsForRejectingCandidate();
             if (world.Engine.Elapsed > limit + (hasWaitedLong ? LongWait : default))
             {
                 world.Violated(new(
@@ -188,6 +188,11 @@ internal sealed class Run
         world.Arbiter.Record is { SecondaryState: SecondaryState.InSync } record
         && world.Machine(record.Primary).Agent?.Volume.Primary is { Replica.Takeover.WaitsForReachableSecondary: true }
         && record.Candidates.Any(node => world.Machine(node).Agent?.Volume is { HasReplica: false } or { Fault: not null });
+
+    /// <summary>A candidate that rejects its check gets that time before one that may have lost writes.</summary>
+    private bool WaitsForRejectingCandidate() =>
+        world.Operator!.Situation == VolumeState.TakingOver && world.Arbiter.Record is { Candidates: { Count: > 1 } candidates }
+        && candidates.Any(node => world.Machine(node).Boot > 1);
 
     /// <summary>All wanted copies are in sync, and the primary has no other peer.</summary>
     private bool IsProtected() =>
