@@ -403,7 +403,7 @@ internal static class RecordRecovery
         bool MayBePeer(string node) => node == primary.PeerNode || primary.FormerPeers.Any(peer => peer.Node == node);
     }
 
-    /// <summary>The primary knows this copy as InSync, and acknowledges no write before it has written the record again.</summary>
+    /// <summary>The primary knows this copy as InSync, and acknowledges no write without it before it has changed the record.</summary>
     private static bool IsAwaitedBy(ObservedReplica primary, ObservedReplica copy) =>
         (primary.AwaitsSecondary || primary.State == ReplicaState.Faulted) && primary.PeerOf(copy.Node) is { Candidate: true }
         && copy.IsSecondaryOf(primary.Term) && copy.HighestTerm <= primary.Term;

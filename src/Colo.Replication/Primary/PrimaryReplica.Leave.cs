@@ -12,6 +12,9 @@ public sealed partial class PrimaryReplica
     internal string? LeaveReason =>
         peers.Leaving is { Link.PeerNode: var node } && !DefersLeave ? ReasonOfDeparture(node) ?? $"{node} is leaving" : null;
 
+    /// <inheritdoc cref="ArbiterClient.StaysInSync"/>
+    internal bool StaysInSync(string node) => records.StaysInSync(node);
+
     /// <summary>Null unless that copy has left while another one stayed.</summary>
     internal string? ReasonOfDeparture(string node) => departures.GetValueOrDefault(node);
 

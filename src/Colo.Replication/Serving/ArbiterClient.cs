@@ -27,6 +27,7 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
     private readonly SemaphoreSlim mutex = new(1);
     private VolumeRecord? current;
     private bool uncertain;
+    private string? keptOnly;
     private bool isAccepted;
     private bool hasClone;
     private volatile bool holdsOlderCopy;
@@ -152,8 +153,23 @@ internal sealed class ArbiterClient(PrimaryContext context, IArbiter arbiter, Re
         ChangeAsync(null, record => record.Candidates.Count > 0 || uncertain, MakeStale, token, isAllowed);
 
     /// <summary>Makes every other copy in sync Stale.</summary>
-    public Task<RecordOutcome> KeepOnlyAsync(string secondary, CancellationToken token) =>
-        SetAsync(secondary, record => record.WithoutCandidates(except: secondary), token);
+    public async Task<RecordOutcome> KeepOnlyAsync(string secondary, CancellationToken token)
+    {
+        Volatile.Write(ref keptOnly, secondary);
+        try
+        {
+            return await SetAsync(secondary, record => record.WithoutCandidates(except: secondary), token);
+        }
+        finally
+        {
+            Volatile.Write(ref keptOnly, null);
+        }
+    }
+
+    /// <summary>
+    /// False also while an update is in flight that makes it Stale. The primary goes on without it when that is answered.
+    /// </summary>
+    public bool StaysInSync(string secondary) => (Volatile.Read(ref keptOnly) ?? secondary) == secondary && IsInSync(secondary);
 
     /// <summary>Does nothing unless another copy stays in sync.</summary>
     public Task<RecordOutcome> SetOneStaleAsync(string secondary, CancellationToken token) => SetAsync(

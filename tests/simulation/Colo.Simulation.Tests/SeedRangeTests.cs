@@ -137,7 +137,6 @@ public sealed class SeedRangeTests
     [InlineData(3_060_239)]
     [InlineData(3_060_507)]
     [InlineData(3_090_247)]
-    [InlineData(3_090_247)]
     [InlineData(3_090_655)]
     [InlineData(3_090_984)]
     public async Task A_rare_order_of_faults_loses_no_write(int seed) => (await Simulator.RunAsync("--seed", $"{seed}")).EnsureSuccess();

@@ -37,7 +37,7 @@ public sealed partial class PrimaryRole
                 Node = peer.Node,
                 Connected = true,
                 Complete = peer.IsInSync,
-                Candidate = replica.Record?.IsInSync(peer.Node) == true,
+                Candidate = replica.StaysInSync(peer.Node),
                 Resync = resync,
                 ResyncedBytes = peer.Resync?.TotalBytes ?? 0,
                 BytesOutOfSync = peer.IsInSync || resync is null ? 0 : resync.TotalBytes - resync.DoneBytes,
@@ -51,7 +51,7 @@ public sealed partial class PrimaryRole
             {
                 Node = node,
                 Rejected = link.IsRejected,
-                Candidate = replica.Record?.IsInSync(node) == true,
+                Candidate = replica.StaysInSync(node),
                 AttachFailure = link.AttachFailure ?? replica.ReasonOfDeparture(node)
                     ?? link.Failure,
             };
