@@ -85,7 +85,6 @@ public static partial class VmPlanner
         { Offloads: true } => "network offloads in the kernel (vhost), whose frames lockstep cannot hold",
         { Cpu.Cores: > VmRules.MaxLockstepCores } => $"more than {VmRules.MaxLockstepCores} cores, which lockstep does not allow",
         { Cpu.DependsOnNode: true } => "the processor of its node, which lockstep does not allow",
-        not null when machine.Networks.Any(card => card.Trunk is not null) => "a trunk, whose frames lockstep cannot hold",
         _ => null,
     };
 }

@@ -22,7 +22,7 @@ internal sealed record KeptVm(KeeperOptions Options, VmDirectory Directory, Qemu
 
     public async Task DisconnectAndEnterAsync(VmState state, string reason)
     {
-        // The other VM may take over. The end of the lockstep releases the held frames, which must not leave then.
+        // The other VM may take over. No frame may leave then, and the end of the lockstep removes what holds them.
         if (Own is { IsSecondary: false, State: not (VmState.Idle or VmState.Copying) })
         {
             await Task.WhenAny(Networks.DisconnectAsync());

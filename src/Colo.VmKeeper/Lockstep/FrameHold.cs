@@ -32,11 +32,13 @@ internal sealed class FrameHold(Stream held, Stream released, Stream toCompare, 
 
     private readonly Lock gate = new();
     private readonly Queue<ArraySegment<byte>> batches = new();
+
+    /// <summary>The counts in the markers that are away. QEMU discards waiting packets if it tracks too many connections.</summary>
+    private readonly Queue<long> markers = new();
     private readonly int prefixBytes = (hasOffloads ? 2 : 1) * sizeof(int);
 
     /// <summary>Each counts bytes since the start: those that were held, that the last marker covers, and that were released.</summary>
     private long total, marked, freed;
-    private int markers;
 
     private delegate void FramesHandler(ReadOnlySpan<byte> frames);
 
@@ -109,7 +111,7 @@ internal sealed class FrameHold(Stream held, Stream released, Stream toCompare, 
 
     private void Mark()
     {
-        if (marked < total && markers < MaxMarkers)
+        if (marked < total && markers.Count < MaxMarkers)
         {
             Span<byte> marker = stackalloc byte[prefixBytes + MarkerBytes];
             Span<byte> content = marker[prefixBytes..];
@@ -117,7 +119,7 @@ internal sealed class FrameHold(Stream held, Stream released, Stream toCompare, 
             BinaryPrimitives.WriteUInt16BigEndian(content[TypeAt..], Ipv4);
             (content[IpAt], content[ProtocolAt]) = (0x45, MarkerProtocol);
             BinaryPrimitives.WriteInt64BigEndian(content[CountAt..], marked = total);
-            markers++;
+            markers.Enqueue(marked);
             toCompare.Write(marker);
         }
     }
@@ -152,7 +154,11 @@ internal sealed class FrameHold(Stream held, Stream released, Stream toCompare, 
                 taken.Add(batches.Dequeue());
             }
 
-            markers--;
+            while (markers.TryPeek(out long oldest) && oldest <= count)
+            {
+                markers.Dequeue();
+            }
+
             Mark();
         }
 

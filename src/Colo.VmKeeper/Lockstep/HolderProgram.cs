@@ -1,4 +1,5 @@
 using System.Net.Sockets;
+using Colo.Linux;
 
 namespace Colo.VmKeeper;
 
@@ -16,13 +17,25 @@ internal static class HolderProgram
         try
         {
             using Socket keeper = UnixListener.Open(HolderProcess.SocketName);
-            Unprivileged.Become(user);
+
+            // The QEMU of 0.1.0 stays root, so only root can connect to it. Nothing is read before the change of the user.
+            bool connectsAsRoot = FileAccessList.UserOf(".") is null;
+            if (!connectsAsRoot)
+            {
+                Unprivileged.Become(user);
+            }
+
             bool[] flags = Array.ConvertAll(job.Split(' '), bool.Parse);
             FrameHold[] cards =
             [
                 .. flags[1..].Select((hasOffloads, i) => new FrameHold(
                     Connect(Held, i), Connect(Released, i), Connect(ToCompare, i), Connect(Compared, i), flags[0], hasOffloads)),
             ];
+            if (connectsAsRoot)
+            {
+                Unprivileged.Become(user);
+            }
+
             await Task.WhenAny(cards.Select(card => card.RunAsync()).Append(AnswerAsync(keeper)));
             return 0;
         }

@@ -173,7 +173,7 @@ internal sealed class LockstepActivity(KeptVm vm, RunningActivity running, Memor
         vm.Stored.Enter(VmState.Separating);
         await Task.WhenAny(running.DropSecondaryAsync(), Task.Delay(DropWait, token));
 
-        // The packets that were held leave in a moment. If this fails, the next step reports it.
+        // The guest's frames leave again in a moment. If this fails, the next step reports it.
         await Task.WhenAny(vm.Networks.IsAnnounced ? Task.CompletedTask : vm.Networks.ConnectAsync(token));
         await lockstep.ContinueAsPrimaryAsync(token);
 

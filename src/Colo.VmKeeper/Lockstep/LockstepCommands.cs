@@ -23,9 +23,6 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
     /// <summary>Longer than any interval of checkpoints.</summary>
     private const int NeverMilliseconds = 3_600_000;
 
-    /// <summary>Begins the IDs of the sockets to <see cref="FrameHold"/>.</summary>
-    private const string Holder = Pair + "holder-";
-
     /// <summary>Both ends of a stream of frames need the same value.</summary>
     private const string HasHeader = "vnet_hdr_support";
 
@@ -161,7 +158,7 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
     {
         await copy.CutConnectionsAsync(token);
 
-        // The comparison returns its markers when it is removed. The filter that takes the released frames stays until the end.
+        // That has ended the holder, and its frames are lost. Without these filters, the next ones leave at once.
         await RemoveObjectsAsync(Pair + "filter", token);
         await StopScansAsync(token);
         await RemoveObjectsAsync(Pair + "compare", token);

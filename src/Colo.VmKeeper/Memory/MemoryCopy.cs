@@ -15,6 +15,9 @@ internal sealed class MemoryCopy(QmpClient monitor, VmDirectory directory)
     /// <summary>The prefix of the character devices that lead to the other node.</summary>
     public const string Remote = Pair + "peer-";
 
+    /// <summary>Begins the IDs of the sockets to the process that holds the guest's frames.</summary>
+    public const string Holder = Pair + "holder-";
+
     /// <summary>The ID of the object with the key. It ends with a lockstep, like all objects with its prefix.</summary>
     public const string Key = Pair + "key";
 
@@ -95,13 +98,14 @@ internal sealed class MemoryCopy(QmpClient monitor, VmDirectory directory)
     public Task LimitAsync(long bytesPerSecond, int lastPassMilliseconds, CancellationToken token) => monitor.RunAsync(
         "migrate-set-parameters", new() { ["max-bandwidth"] = bytesPerSecond, ["downtime-limit"] = lastPassMilliseconds }, token);
 
-    /// <summary>QEMU's main loop may hang in a write to the dead node. Only out-of-band commands work then.</summary>
+    /// <summary>QEMU's main loop may hang in a write to the dead node or to the holder. Only out-of-band commands work then.</summary>
     public async Task CutConnectionsAsync(CancellationToken token)
     {
         foreach (QmpValue instance in (await monitor.RunOutOfBandAsync("query-yank", null, token)).Items)
         {
             (string type, string? id) = (instance["type"].Text, instance["id"].OptionalText);
-            if (type == "migration" || id?.StartsWith(Remote, StringComparison.Ordinal) == true)
+            if (type == "migration" || id?.StartsWith(Remote, StringComparison.Ordinal) == true
+                || id?.StartsWith(Holder + "held", StringComparison.Ordinal) == true)
             {
                 try
                 {

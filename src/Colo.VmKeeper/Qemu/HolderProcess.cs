@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net.Sockets;
+using System.Text;
 using Colo.Linux;
 
 namespace Colo.VmKeeper;
@@ -20,11 +21,16 @@ internal sealed class HolderProcess(VmDirectory directory, uint? user)
 
     private long checkedAt;
 
-    /// <summary>Lines for QEMU's script. They start a process for each line in the pipe, and end when QEMU has closed that pipe.</summary>
+    /// <summary>
+    /// Lines for QEMU's script. They start a process for each line in the pipe, and end when QEMU has closed that pipe. If the program in
+    /// QEMU's image lacks this class, they create a plain file instead, so that QEMU cannot take the name.
+    /// </summary>
     public static string StartScript(uint? user) =>
         $"""
-        mkfifo {PipeName}; exec 6<>{PipeName}
-        while read -r job; do {QuotedCommand(user)} "$job" </dev/null; done <{PipeName} 6<&- >/dev/null &
+        if grep -qs {nameof(HolderProcess)} {QemuCommand.Quote(typeof(HolderProcess).Assembly.Location)}; then
+          mkfifo {PipeName}; exec 6<>{PipeName}
+          while read -r job; do {QuotedCommand(user)} "$job" </dev/null; done <{PipeName} 6<&- >/dev/null &
+        else : >{PipeName}; fi
 
         """;
 
@@ -34,15 +40,16 @@ internal sealed class HolderProcess(VmDirectory directory, uint? user)
         string job = string.Join(' ', offloads.Prepend(comparesPackets));
 
         // QEMU can create files here, but cannot replace its script.
-        if (File.ReadAllText(Path.Combine(directory.Qemu, "started")).Contains(PipeName, StringComparison.Ordinal))
+        using FileStream? pipe = File.ReadAllText(Path.Combine(directory.Qemu, "started")).Contains(PipeName, StringComparison.Ordinal)
+            ? new(Path.Combine(directory.Qemu, PipeName), FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite)
+            : null;
+        if (pipe is { CanSeek: false })
         {
-            using FileStream pipe = new(Path.Combine(directory.Qemu, PipeName), FileMode.Open, FileAccess.ReadWrite, FileShare.ReadWrite);
-            using StreamWriter writer = new(pipe);
-            writer.WriteLine(job);
+            pipe.Write(Encoding.ASCII.GetBytes(job + "\n"));
         }
         else
         {
-            // A VM that has booted with 0.1.0 has no such lines. Its lockstep ends with this keeper's container.
+            // The VM has booted with 0.1.0, and keeps that image. Its lockstep ends with this keeper's container.
             string[] words = [.. Unprivileged.CommandFor(Verb, user), job];
             Process.Start(new ProcessStartInfo(words[0], words[1..]) { WorkingDirectory = directory.Qemu })!.Dispose();
         }

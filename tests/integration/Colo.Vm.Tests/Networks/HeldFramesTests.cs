@@ -104,6 +104,19 @@ public sealed class HeldFramesTests : IAsyncDisposable
         await PingAsync(Ipv6);
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task The_keeper_starts_the_process_itself_if_the_image_of_QEMU_lacks_it()
+    {
+        await BootAsync();
+        string pipe = Path.Combine(vm.ProcessesOf(vm.Record.Primary!).Files.Qemu, "holder.pipe");
+        File.Delete(pipe);
+        await File.Create(pipe).DisposeAsync();
+
+        await ProtectAsync();
+
+        (await FramesWithoutCheckpointAsync()).ShouldBe(0);
+    }
+
     private static int RecordsOf(RunningTool client) => client.Output.Count('\n');
 
     private static async Task UntilEachConfirmsAsync(RunningTool[] clients)
