@@ -376,7 +376,7 @@ public sealed partial class VmPlannerTests
     [Fact]
     public void A_trunk_does_not_keep_a_vm_from_a_secondary()
     {
-        VmMachine machine = Alone.Record.Machine! with { Networks = [new() { Name = "lan", Bridge = "br0", Trunk = "10" }] };
+        VmMachine machine = new() { Networks = [new() { Name = "lan", Bridge = "br0", Trunk = "10" }] };
 
         VmPlanner.Plan(Alone with { Record = Alone.Record with { Machine = machine } }).Reason.ShouldBe(VmPlanner.Plan(Alone).Reason);
     }
