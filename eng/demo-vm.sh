@@ -124,7 +124,7 @@ measure() {
 
 # Nothing listens on port 9, so the guest's answer is a refusal. The address follows from its MAC address.
 answers_ipv6() { [[ $(LC_ALL=C timeout 4 bash -c ': </dev/tcp/fe80::5054:ff:fe77:10%lan/9' 2>&1) == *refused* ]]; }
-require_ipv6() { wait_for answers_ipv6 || fail "the guest has no secondary, but does not answer over IPv6"; }
+require_ipv6() { wait_for answers_ipv6 || fail "the guest does not answer over IPv6"; }
 
 # Prints the states of the volumes and the VM, and how much the guest has written to its console.
 progress() {
@@ -203,7 +203,7 @@ step "Start the secondary VM, and store records"
 sed -i 's/suspended: true/suspended: false/' "$work/vm.yaml"
 under_load while_progressing vm up -f "$work/vm.yaml"
 time_answers 30
-! answers_ipv6 || fail "an IPv6 packet has left the guest, although the lockstep cannot hold it"
+require_ipv6
 done_ "$records records, each answered after an fsync in the guest"
 
 if [[ ${MEASURE:-} != 0 ]]; then
