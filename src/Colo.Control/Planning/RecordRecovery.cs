@@ -357,7 +357,7 @@ internal static class RecordRecovery
 
     private static bool HasReported(VolumeInput input, string node) => input.Replica(node) is { } view && !MayHoldUnseenData(input, view);
 
-    /// <summary>A third copy is Stale, unless the primary waits for it. Its resync takes a moment if it was in sync.</summary>
+    /// <summary>A third copy is Stale unless the primary vouches for it. Its resync takes a moment if it was in sync.</summary>
     /// <param name="other">The first secondary, or empty.</param>
     private static VolumeRecord Rebuilt(VolumeInput input, ObservedReplica primary, long term, string other, SecondaryState state)
     {
@@ -366,7 +366,7 @@ internal static class RecordRecovery
             .Concat(Replicas(input).Select(r => r.Node))
             .Where(node => node != primary.Node && node != other && input.Replica(node) is not null && ReportTrust.MayBeNamed(input, node))
             .Distinct().Take(Math.Clamp(input.Spec.Replicas - 2, 0, 1)).Select(node =>
-                new SecondaryCopy(node, IsAwaitedBy(primary, input.Observed(node)) ? state : SecondaryState.Stale));
+                new SecondaryCopy(node, IsVouchedForBy(primary, input.Observed(node)) ? state : SecondaryState.Stale));
         string id = primary.RecordId.Length > 0 ? primary.RecordId : input.Record?.RecordId ?? "";
         return new VolumeRecord(input.Uid, term, primary.Node, "", SecondaryState.None, recordId: id, initialized: true)
             .WithSecondaries(other.Length > 0 ? further.Prepend(new(other, state)) : further);
@@ -396,7 +396,7 @@ internal static class RecordRecovery
         isReportCurrent &= primary.Peers.Count < 2 || (!primary.Suspended && primary.PeerOf(primary.PeerNode ?? "") is { Complete: true });
         return replicas.Where(r => r.IsSecondaryOf(primary.Term) && r.HighestTerm <= primary.Term)
             .Where(r => (r.Node == primary.PeerNode && isReportCurrent && primary.RecordedSecondary == SecondaryState.InSync)
-                || IsAwaitedBy(primary, r) || (MayBePeer(r.Node) && WaitsWithSameContent(primary, r)))
+                || IsVouchedForBy(primary, r) || (MayBePeer(r.Node) && WaitsWithSameContent(primary, r)))
             .MinBy(r => (r.RiskOfLoss, r.Node != primary.PeerNode));
 
         // A copy on another node may be a clone of a secondary.
@@ -404,7 +404,7 @@ internal static class RecordRecovery
     }
 
     /// <summary>The primary knows this copy as InSync, and acknowledges no write without it before it has changed the record.</summary>
-    private static bool IsAwaitedBy(ObservedReplica primary, ObservedReplica copy) =>
+    private static bool IsVouchedForBy(ObservedReplica primary, ObservedReplica copy) =>
         (primary.AwaitsSecondary || primary.State == ReplicaState.Faulted) && primary.PeerOf(copy.Node) is { Candidate: true }
         && copy.IsSecondaryOf(primary.Term) && copy.HighestTerm <= primary.Term;
 

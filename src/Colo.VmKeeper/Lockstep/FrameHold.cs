@@ -16,7 +16,7 @@ namespace Colo.VmKeeper;
 internal sealed class FrameHold(Stream held, Stream released, Stream toCompare, Stream compared, bool comparesPackets, bool hasOffloads)
 {
     /// <summary>Further frames are dropped, as by a switch. QEMU would stop if they were not read.</summary>
-    public const int MaxHeldBytes = 16 << 20;
+    private const int MaxHeldBytes = 16 << 20;
 
     /// <summary>The comparison drops the packets of a connection beyond 1,024.</summary>
     private const int MaxMarkers = 512;
@@ -33,7 +33,7 @@ internal sealed class FrameHold(Stream held, Stream released, Stream toCompare, 
     private readonly Lock gate = new();
     private readonly Queue<ArraySegment<byte>> batches = new();
 
-    /// <summary>The counts in the markers that are away. QEMU discards waiting packets if it tracks too many connections.</summary>
+    /// <summary>The counts in the markers that have not returned. A later marker also stands for one that QEMU has discarded.</summary>
     private readonly Queue<long> markers = new();
     private readonly int prefixBytes = (hasOffloads ? 2 : 1) * sizeof(int);
 

@@ -158,7 +158,7 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
     {
         await copy.CutConnectionsAsync(token);
 
-        // That has ended the holder, and its frames are lost. Without these filters, the next ones leave at once.
+        // The cut has ended the holder, so the held frames are lost. Once the filters are gone, new frames leave at once.
         await RemoveObjectsAsync(Pair + "filter", token);
         await StopScansAsync(token);
         await RemoveObjectsAsync(Pair + "compare", token);
