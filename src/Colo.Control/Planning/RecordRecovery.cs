@@ -236,14 +236,15 @@ internal static class RecordRecovery
 
     /// <summary>
     /// The primary may have brought a restored record to the known revision, by recording Stale after its last report. An edit keeps the
-    /// revision, so the primary may also have read that a further secondary is Stale, and serve without it.
+    /// revision, so the primary may also have read that a further secondary is Stale, and serve without it. Or the answer to
+    /// its own update is still on the way.
     /// </summary>
     private static VolumeRecord WithKnownLossOfSync(VolumeInput input, VolumeRecord known)
     {
         VolumeRecord? stored = (input.Record?.Term, input.Record?.Revision) == (known.Term, known.Revision) ? input.Record : null;
         ObservedReplica primary = input.Observed(known.Primary);
         bool HasLeft(string node) => stored?.StateOf(node) is SecondaryState.Stale or SecondaryState.Syncing
-            || (known.Candidates.Count > 1 && ServesWithout(primary, node));
+            || (known.Candidates.Count > 1 && (ServesWithout(primary, node) || primary.PeerOf(node) is { Candidate: false }));
         return known.Candidates.Where(HasLeft).Aggregate(known, (record, node) => record.WithState(node, SecondaryState.Stale));
     }
 

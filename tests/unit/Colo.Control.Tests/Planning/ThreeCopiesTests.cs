@@ -167,6 +167,27 @@ public sealed partial class ThreeCopiesTests
         Written(Input(Record(Stale, InSync), Given.PrimaryOf("node-c"), B, C) with { Spec = Spec with { Replicas = replicas } })
             .ShouldBe(Given.Record() with { Secondary = "node-c" });
 
+    [Theory]
+    [InlineData(true, true)]
+    [InlineData(true, false)]
+    [InlineData(false, true)]
+    [InlineData(false, false)]
+    public void A_rebuilt_record_keeps_only_the_candidates_of_a_waiting_primary(bool isRecordKnown, bool keepsBoth)
+    {
+        ObservedReplica waiting = A with
+        {
+            Connected = false,
+            Suspended = true,
+            AwaitsSecondary = true,
+            Peers = [new() { Node = "node-b", Candidate = true }, new() { Node = "node-c", Candidate = keepsBoth }],
+        };
+        VolumeRecord? known = isRecordKnown ? Full with { RecordId = "id" } : null;
+
+        VolumeRecord? rebuilt = Written(Input(null, waiting, B, C) with { NewestRecord = known, Holders = ["node-a", "node-b", "node-c"] });
+
+        rebuilt.ShouldNotBeNull().Candidates.ShouldBe(keepsBoth ? ["node-b", "node-c"] : ["node-b"]);
+    }
+
     [Fact]
     public void The_copy_of_a_guest_is_not_removed_and_neither_is_the_last_one_in_sync()
     {
