@@ -189,9 +189,10 @@ internal sealed class Run
         && world.Machine(record.Primary).Agent?.Volume.Primary is { Replica.Takeover.WaitsForReachableSecondary: true }
         && record.Candidates.Any(node => world.Machine(node).Agent?.Volume is { HasReplica: false } or { Fault: not null });
 
-    /// <summary>A candidate that rejects its check gets that time before one that may have lost writes.</summary>
+    /// <summary>An older copy rejects its check as a candidate, and gets that time before one that may have lost writes.</summary>
     private bool WaitsForRejectingCandidate() =>
-        world.Operator!.Situation == VolumeState.TakingOver && world.Arbiter.Record is { Candidates: { Count: > 1 } candidates }
+        world.Operator!.Situation == VolumeState.TakingOver && world.Arbiter.Record is { Candidates: { Count: > 1 } candidates } record
+        && candidates.Any(node => world.Machine(node).Lineage?.Record.Knows(record.Content) == false)
         && candidates.Any(node => world.Machine(node).Boot > 1);
 
     /// <summary>All wanted copies are in sync, and the primary has no other peer.</summary>

@@ -146,7 +146,17 @@ internal sealed class SimFiles(AgentParts parts) : IReplicaFiles
         parts.Mutant.Wrap(
             new SimEpochStore(
                 parts.Process, Machine.Buffers, Machine.Medium, spec.Role == Role.Primary ? $"{Machine.Boot}/" : Machine.CacheLife,
-                spec.SizeBytes, parts.World.DiskDice(Machine)), parts);
+                spec.SizeBytes, parts.World.DiskDice(Machine))
+            {
+                StoredDespiteError = record =>
+                {
+                    if (record.IsInSync)
+                    {
+                        parts.World.Forced.MayHaveClosed(Machine.Node);
+                    }
+                },
+            },
+            parts);
 
     public Task<IReplicaLineageFiles> OpenLineageAsync(long sizeBytes, bool isMapLost) =>
         Task.FromResult<IReplicaLineageFiles>(

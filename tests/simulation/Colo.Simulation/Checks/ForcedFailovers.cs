@@ -162,6 +162,13 @@ internal sealed class ForcedFailovers(SimWorld world)
         }
     }
 
+    /// <summary>The write that ends its resync has failed, but may be stored. So it has its former content or the new one.</summary>
+    public void MayHaveClosed(string node)
+    {
+        Rejoins(node);
+        beforeResync.Remove(node);
+    }
+
     /// <summary>An equal copy is attached. It receives writes, even while a rebuilt record calls it Stale.</summary>
     public void Rejoins(string node)
     {
@@ -222,7 +229,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <summary>A guest sent a write to a primary after another node was promoted. A third copy may still take it.</summary>
     public void Late(Machine machine, int first, int count, WriteEntry entry)
     {
-        foreach (Machine copy in world.Machines.Where(m => m.State?.Spec.Term == machine.State?.Spec.Term))
+        foreach (Machine copy in world.Machines.Where(m => m == machine || IsAttachedTo(machine, m)))
         {
             if (!late.TryGetValue(copy.Node, out List<(int First, int Count, WriteEntry Entry)>? entries))
             {
@@ -287,6 +294,10 @@ internal sealed class ForcedFailovers(SimWorld world)
             world.Promotions.PromotedAt > machine.Process!.UninformedUntil ? world.Promotions.PromotedAt : machine.Process.UninformedUntil;
         return term < forcedTerm && world.Engine.Elapsed - since < LongestOverlap;
     }
+
+    private static bool IsAttachedTo(Machine primary, Machine copy) =>
+        primary.Agent?.Volume.Primary?.Replica.Peers.Any(peer => peer.Node == copy.Node) == true
+        && copy.State?.Spec.Term == primary.State?.Spec.Term;
 
     private long TermOfRequest(long term) => requestedIn.GetValueOrDefault(term, term - 1);
 

@@ -37,6 +37,7 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             world.Coverage.Count(Faults.SingleLoss.TermRises);
         }
 
+        bool isSwapped = replaced?.Revision == before.Revision && replaced.Primary != before.Primary;
         if (now.Term < before.Term)
         {
             violated(new("1 terms never go back", $"{before} became {now}"));
@@ -46,7 +47,7 @@ internal sealed class RecordRules(Action<ViolationException> violated, Action<Vo
             violated(new("1 one primary per term", $"{before} became {now}"));
         }
         else if (now.Term > before.Term && !before.IsInSync(now.Primary)
-            && !isAccepted && !(trustsSwap && now.Primary == before.Primary))
+            && !isAccepted && !((trustsSwap || isSwapped) && now.Primary == before.Primary))
         {
             violated(new("8 only an InSync secondary is promoted", $"{before} became {now}"));
         }

@@ -16,8 +16,8 @@ internal sealed class FileDamage(SimWorld world)
             || world.Machine(record.Secondary).Lineage?.Record.Knows(record.Content) == false));
 
     /// <summary>True if the record names it as primary or as InSync secondary.</summary>
-    public bool IsReliedOn(Machine machine) => world.Arbiter.Record is { } record
-        && (record.Primary == machine.Node || record.IsInSync(machine.Node));
+    public bool IsReliedOn(Machine machine) => new[] { world.Arbiter.Record, world.Arbiter.Stored }
+        .Any(record => record is not null && (record.Primary == machine.Node || record.IsInSync(machine.Node)));
 
     /// <summary>Replaces the disk file with a copy of it.</summary>
     public void Restore(Machine machine) => machine.DiskIdentity = $"disk {++files}";

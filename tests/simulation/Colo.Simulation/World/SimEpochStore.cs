@@ -86,6 +86,9 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
 {
     public bool IsInPool => memory.IsInPool;
 
+    /// <summary>Called for a record that is stored although its write fails.</summary>
+    public Action<EpochRecord>? StoredDespiteError { get; init; }
+
     public EpochRecord Read() =>
         memory.IsRotten ? throw new StateFileException(StateFileError.Torn, "epoch", "its checksum is wrong")
         : memory.RecordDisk == disk
@@ -126,6 +129,7 @@ internal sealed class SimEpochStore(SimProcess process, BufferMemory memory, Med
 
         (memory.Record, memory.RecordBoot, memory.RecordDisk) = (record, boot, disk);
         memory.HasLastWriteFailed = memory.RecordFails && !memory.HasLastWriteFailed;
+        (memory.HasLastWriteFailed ? StoredDespiteError : null)?.Invoke(record);
         return memory.HasLastWriteFailed
             ? throw new StateFileException(StateFileError.Io, "epoch", "cannot be synced")
             : ValueTask.CompletedTask;
