@@ -95,6 +95,10 @@ public static class LineageComparison
             : Unknown(primary, secondary);
     }
 
+    /// <summary>True if the secondary has writes of its own, and has ended or restarted its map for a third copy.</summary>
+    internal static bool HasUnmappedWrites(LineageRecord primary, LineageRecord secondary) =>
+        HasOwnWrites(primary, secondary) && !IsKnown(primary, secondary.Base);
+
     /// <summary>True if the secondary has served degraded, or with another copy, under a generation that the primary never had.</summary>
     private static bool HasOwnWrites(LineageRecord primary, LineageRecord secondary) =>
         !IsKnown(primary, secondary.Current) && IsRelated(primary, secondary)

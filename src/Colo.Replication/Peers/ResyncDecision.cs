@@ -54,17 +54,27 @@ internal sealed record ResyncDecision(AttachMode Mode, AttachPlan Plan, LineageR
     }
 
     /// <summary>Counts the bytes that the secondary wrote as a degraded primary of an older term, and that the resync overwrites.</summary>
-    /// <param name="givenUp">Ranges that a resync had copied from it and the failover reverted. Its map no longer has them.</param>
-    public long RolledBackBytes(IReadOnlyList<BlockRange> givenUp)
+    public long RolledBackBytes(ReplicaLineage lineage)
     {
-        if (Plan is not (AttachPlan.Bitmap or AttachPlan.Full) || Peer is not { Record.Base.IsNone: false, Dirty: { } dirty })
+        if (Plan is not (AttachPlan.Bitmap or AttachPlan.Full) || Peer is null)
         {
             return 0;
         }
 
+        if (LineageComparison.HasUnmappedWrites(lineage.Record, Peer.Record))
+        {
+            return lineage.LengthBytes;
+        }
+
+        if (Peer is not { Record.Base.IsNone: false, Dirty: { } dirty })
+        {
+            return 0;
+        }
+
+        // Its map no longer has the ranges that a resync had copied from it and the failover reverted.
         DirtyBitmap all = new(dirty.LengthBytes, dirty.GrainBytes);
         all.UnionWith(dirty);
-        foreach (BlockRange range in givenUp)
+        foreach (BlockRange range in lineage.RolledBack)
         {
             all.Set(range);
         }

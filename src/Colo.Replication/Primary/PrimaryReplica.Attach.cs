@@ -147,7 +147,7 @@ public sealed partial class PrimaryReplica
             Guests = announced.Guests,
             SyncPoint = announced.SyncPoint,
             ToCopy = decision.GrainsToCopy(lineage),
-            RolledBackBytes = decision.RolledBackBytes(lineage.RolledBack),
+            RolledBackBytes = decision.RolledBackBytes(lineage),
         };
 
     private async Task BringInSyncAsync(PeerReplica added, AttachPlan plan, CancellationToken token)

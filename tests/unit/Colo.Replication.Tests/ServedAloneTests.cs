@@ -101,6 +101,32 @@ public sealed class ServedAloneTests
     }
 
     [Fact]
+    public async Task Discarded_writes_are_reported_after_their_map_was_used_for_a_third_node()
+    {
+        await using LineagePair pair = await LineagePair.RunningAsync();
+        LineagePair.Node third = new("c");
+        pair.LoseLink();
+        await pair.DegradedAsync(pair.A);
+        for (long offset = 0; offset < 44 << 20; offset += 1 << 20)
+        {
+            await pair.A.Primary.WriteAsync(offset, 1 << 20, 0x41);
+        }
+
+        await NameAsync(pair, third);
+        await pair.OpenSecondaryAsync(third);
+        await pair.SyncAsync(pair.A, third);
+        await pair.CloseAsync(pair.A);
+        await NameAsync(pair, pair.B);
+        await pair.PromoteAsync(pair.B, forced: true);
+
+        await pair.OpenSecondaryAsync(pair.A);
+        await pair.SyncAsync(pair.B, pair.A);
+
+        pair.B.Primary.RolledBackBytes.ShouldBeGreaterThanOrEqualTo(44 << 20);
+        pair.ShouldBeEqual();
+    }
+
+    [Fact]
     public async Task A_loss_that_the_user_accepted_stays_accepted_after_the_next_failover_to_a_third_node()
     {
         await using LineagePair pair = await LineagePair.RunningAsync();
@@ -110,21 +136,17 @@ public sealed class ServedAloneTests
         await pair.A.Primary.WriteAsync(0, 4096, 0x41);
         await pair.KillAsync(pair.A);
         await pair.PromoteAsync(pair.B, forced: true);
-        await NameAsync(third);
+        await NameAsync(pair, third);
         await pair.OpenSecondaryAsync(third);
         await pair.SyncAsync(pair.B, third);
         await pair.KillAsync(pair.B);
         await pair.PromoteAsync(third);
 
-        await NameAsync(pair.A);
+        await NameAsync(pair, pair.A);
         await pair.OpenSecondaryAsync(pair.A);
         await pair.SyncAsync(third, pair.A);
 
         pair.A.Disk.Content.ShouldHold(0, 4096, 0);
-
-        async Task NameAsync(LineagePair.Node secondary) =>
-            await pair.Arbiter.TryUpdateAsync(
-                pair.Arbiter.Record, pair.Arbiter.Record with { Secondary = secondary.Name }, CancellationToken.None);
     }
 
     [Fact]
@@ -177,4 +199,7 @@ public sealed class ServedAloneTests
                 now, now with { Term = now.Term + 1, Primary = now.Secondary, Secondary = now.Primary }, CancellationToken.None);
         }
     }
+
+    private static async Task NameAsync(LineagePair pair, LineagePair.Node secondary) => await pair.Arbiter.TryUpdateAsync(
+        pair.Arbiter.Record, pair.Arbiter.Record with { Secondary = secondary.Name }, CancellationToken.None);
 }

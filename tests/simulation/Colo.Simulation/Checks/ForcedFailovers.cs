@@ -196,7 +196,7 @@ internal sealed class ForcedFailovers(SimWorld world)
 
         int unreported = lost.FirstOrDefault(
             s => report.Record.Base.IsNone || report.Dirty?.IsAnySet(new((long)s * Medium.SectorBytes, Medium.SectorBytes)) != true, -1);
-        if (unreported >= 0)
+        if (unreported >= 0 && !LineageComparison.HasUnmappedWrites(primary.Lineage!.Record, report.Record))
         {
             world.Violated(new(
                 Promise,
