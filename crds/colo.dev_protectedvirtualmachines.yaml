@@ -197,7 +197,7 @@ spec:
                 maxLength: 32
                 pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
               disks:
-                description: "The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It cannot have the name firmware with hardware version 3. It is reserved for the UEFI variables and the TPM. It can have the device Ide at most 4 times, and not with hardware version 3, whose chipset has only Sata. It cannot begin with the device Pvscsi or LsiSas, because the UEFI firmware has no driver for them. Boot from Sata. It can be shared only with hardware version 3, the device Cdrom, and a volume without a size. It must not all be shared, because the VM runs on the nodes of its own disks. It can have slots only with hardware version 3, and must not share one. It must have different names and different volumes. It must each have a size, or else a volume without source and storagePool. It can set replicas only with a size. Otherwise set spec.replicas of the volume. It must have 2 replicas in mode Lockstep, because a disk must fail over to the node of the secondary VM. It can be ejected only with the device Cdrom. It must have valid sources: source must have at most one of url, nbd, volume and pvc. It must have valid sources: source.snapshot cannot be combined with url, nbd, volume or pvc. It must have valid sources: source.upload cannot be combined with another source. It must have valid sources: source.checksum needs source.url or source.nbd. It must have valid sources: source.format needs source.url. It must have valid sources: source.secretName needs source.url."
+                description: "The disks. The VM boots from the first one that is bootable. Hardware version 1 tries only the first. This field must be a list of 1 to 8 entries. It cannot have the name firmware with hardware version 3. It is reserved for the UEFI variables and the TPM. It can have the device Ide at most 4 times, and not with hardware version 3, whose chipset has only Sata. It cannot begin with the device Pvscsi or LsiSas, because the UEFI firmware has no driver for them. Boot from Sata. It can be shared only with hardware version 3, the device Cdrom, and a volume without a size. It must not all be shared, because the VM runs on the nodes of its own disks. It can have slots only with hardware version 3, and must not share one. It must have different names and different volumes. It must each have a size, or else a volume without source and storagePool. It can set replicas only with a size. Otherwise set spec.replicas of the volume. It can set limits only with a size. Otherwise set spec.limits of the volume. It must have 2 replicas in mode Lockstep, because a disk must fail over to the node of the secondary VM. It can be ejected only with the device Cdrom. It must have valid sources: source must have at most one of url, nbd, volume and pvc. It must have valid sources: source.snapshot cannot be combined with url, nbd, volume or pvc. It must have valid sources: source.upload cannot be combined with another source. It must have valid sources: source.checksum needs source.url or source.nbd. It must have valid sources: source.format needs source.url. It must have valid sources: source.secretName needs source.url."
                 type: array
                 items:
                   type: object
@@ -284,6 +284,29 @@ spec:
                       format: int32
                       minimum: 2
                       maximum: 3
+                    limits:
+                      description: Limits for the guest's requests. You can change or remove them while the VM runs.
+                      type: object
+                      properties:
+                        operationsPerSecond:
+                          description: Maximum number of reads, writes and discards in a second. Flushes do not count. By default there is no limit. This field must be at least 10.
+                          type: integer
+                          format: int32
+                          minimum: 10
+                        bytesPerSecond:
+                          description: Maximum data that is read and written in a second, such as 100Mi. By default there is no limit. This field must be at least 1Mi.
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          x-kubernetes-int-or-string: true
+                          minimum: 0
+                          maximum: 576460752303423488
+                          maxLength: 32
+                          pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
+                      x-kubernetes-validations:
+                      - rule: "!has(self.bytesPerSecond) || (type(self.bytesPerSecond) == int || (type(self.bytesPerSecond) == string && isQuantity(self.bytesPerSecond)) ? (type(self.bytesPerSecond) == int ? quantity('0').add(int(self.bytesPerSecond)) : quantity(self.bytesPerSecond)).compareTo(quantity('1Mi')) >= 0 : true)"
+                        message: must be at least 1Mi
+                        fieldPath: .bytesPerSecond
                     device:
                       description: "The device that the guest sees. Virtio: The guest needs a driver for virtio-blk. Sata: An emulated SATA disk, for a guest without that driver. Cdrom: A read-only SATA drive, for an ISO image. Pvscsi: VMware's paravirtual SCSI controller. UEFI cannot boot from it. LsiSas: The controller LSI SAS1068, which VMware calls LSI Logic SAS. UEFI cannot boot from it. Ide: An emulated IDE disk. Hardware version 3 has none."
                       type: string
@@ -588,6 +611,9 @@ spec:
               fieldPath: .disks
             - rule: "self.disks.all(d, has(d.size) || !has(d.replicas))"
               message: can set replicas only with a size. Otherwise set spec.replicas of the volume
+              fieldPath: .disks
+            - rule: "self.disks.all(d, has(d.size) || !has(d.limits))"
+              message: can set limits only with a size. Otherwise set spec.limits of the volume
               fieldPath: .disks
             - rule: "self.protection.mode != 'Lockstep' || self.disks.all(d, !has(d.replicas) || d.replicas == 2)"
               message: must have 2 replicas in mode Lockstep, because a disk must fail over to the node of the secondary VM

@@ -41,6 +41,8 @@ public sealed record ReplicaSettings
 
     public FailoverSpec Failover { get; init; } = new();
 
+    public IoLimits? Limits { get; init; }
+
     public ResyncSpec Resync { get; init; } = new();
 
     public VerifySpec Verify { get; init; } = new();

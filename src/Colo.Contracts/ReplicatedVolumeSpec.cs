@@ -42,6 +42,9 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>Behaviour of the operator if a node is lost.</summary>
     public FailoverSpec Failover { get; init; } = new();
 
+    /// <summary>Limits for the pods and guests that use the volume. Their requests wait beyond them. A change applies at once.</summary>
+    public IoLimits? Limits { get; init; }
+
     /// <summary>A resync copies the blocks that the secondary lacks from the primary.</summary>
     public ResyncSpec Resync { get; init; } = new();
 

@@ -17,6 +17,7 @@ public abstract partial class Front : RequestDevice
     private readonly TimeProvider time;
     private readonly DiskErrorHold errors;
     private readonly RequestAges ages = new();
+    private readonly RequestLimiter limiter;
     private readonly Stack<PendingCall> idle = new();
 
     /// <summary>The shared count is not enough, because a new guest can flush before this front has noticed a loss.</summary>
@@ -24,8 +25,12 @@ public abstract partial class Front : RequestDevice
     private readonly UnflushedChanges? shared;
 
     /// <param name="shared">The changes of all fronts that may have the same user.</param>
-    private protected Front(TimeProvider time, UnflushedChanges? shared = null) =>
+    /// <param name="limiter">The limiter of those fronts.</param>
+    private protected Front(TimeProvider time, UnflushedChanges? shared = null, RequestLimiter? limiter = null)
+    {
         (this.time, this.shared, errors, restores) = (time, shared, new(MayFailOverAsync, time), new(time));
+        this.limiter = limiter ?? new(time);
+    }
 
     /// <summary>A link, and how far it is prepared for requests.</summary>
     protected sealed class LinkUse(PrimaryLink link, PrimaryTerm primary)
@@ -60,11 +65,10 @@ public abstract partial class Front : RequestDevice
     /// <summary>Every error passes through this on its way to the user.</summary>
     protected virtual ValueTask<BlockStatus> AnswerAsync(NbdOperation operation, BlockStatus error) => new(error);
 
-    protected override ValueTask<BlockStatus> Execute(in FrontRequest request)
-    {
-        Call call = new(request, ages.Begin(), request.Extents?.Count ?? 0);
-        return LiveLink is { } use && (request.IsChange ? use.MayChange : use.MayRead) ? Send(use, call) : SendWhenPreparedAsync(call);
-    }
+    protected override ValueTask<BlockStatus> Execute(in FrontRequest request) =>
+        current?.Link.Limits() is { } limits && RequestLimiter.Counts(request) && !limiter.TryAdmit(limits, request)
+            ? BeginWhenAdmittedAsync(request)
+            : Begin(request);
 
     /// <returns>Null if the front has ended.</returns>
     protected async Task<LinkUse?> WaitForLinkAsync(bool isChange = false)
@@ -85,6 +89,19 @@ public abstract partial class Front : RequestDevice
 
             await (use is null ? changed : PrepareAsync(use, isChange));
         }
+    }
+
+    /// <summary>The request of a front that has ended fails like any other.</summary>
+    private async ValueTask<BlockStatus> BeginWhenAdmittedAsync(FrontRequest request)
+    {
+        await limiter.WaitAsync(() => current!.Link.Limits(), request, Ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return await Begin(request);
+    }
+
+    private ValueTask<BlockStatus> Begin(in FrontRequest request)
+    {
+        Call call = new(request, ages.Begin(), request.Extents?.Count ?? 0);
+        return LiveLink is { } use && (request.IsChange ? use.MayChange : use.MayRead) ? Send(use, call) : SendWhenPreparedAsync(call);
     }
 
     /// <summary>Allocates nothing unless the request must be repeated.</summary>

@@ -29,6 +29,8 @@ public sealed class AgentEnvironment(
     private readonly Pace polls = new(TimeSpan.FromMilliseconds(100), time);
 
     private readonly ChecksumBudget checksums = new();
+    private readonly Dictionary<string, PoolActivity> activities =
+        options.Pools.Keys.ToDictionary(pool => pool, _ => new PoolActivity(), StringComparer.Ordinal);
 
     public string NodeName => options.NodeName;
 
@@ -53,6 +55,7 @@ public sealed class AgentEnvironment(
         OnPoolDisk = change => pools.RequireDisk(options.Pools[pool], change),
         LayerRoom = pools.Spaces[pool].RoomOf(uid),
         ChecksumBudget = checksums,
+        Pool = activities[pool],
     };
 
     public Task WaitForPollTurnAsync(CancellationToken token) => polls.WaitAsync(token);

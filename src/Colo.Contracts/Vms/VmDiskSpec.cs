@@ -31,6 +31,9 @@ public sealed record VmDiskSpec
     [Bounds(Min = "2", Max = "3")]
     public int? Replicas { get; init; }
 
+    /// <summary>Limits for the guest's requests. You can change or remove them while the VM runs.</summary>
+    public IoLimits? Limits { get; init; }
+
     /// <summary>The device that the guest sees.</summary>
     public DiskDevice Device { get; init; } = DiskDevice.Virtio;
 
@@ -46,7 +49,7 @@ public sealed record VmDiskSpec
 
     /// <summary>The same drive with an existing volume, so without the fields that create one.</summary>
     public VmDiskSpec WithVolume(string? volume) =>
-        this with { Volume = volume, Size = null, Source = null, StoragePool = null, Replicas = null };
+        this with { Volume = volume, Size = null, Source = null, StoragePool = null, Replicas = null, Limits = null };
 
     /// <summary>The disk uses only the fields that VMs of hardware version 1 had.</summary>
     internal bool FitsVersion1 => this is { Device: DiskDevice.Virtio, Volume: not null, Size: null, Source: null, StoragePool: null };
@@ -94,6 +97,9 @@ internal static class VmDiskRules
         new("disks", "self.disks.all(d, has(d.size) || !has(d.replicas))",
             "can set replicas only with a size. Otherwise set spec.replicas of the volume",
             s => s.Disks.All(d => d.Size is not null || d.Replicas is null)),
+        new("disks", "self.disks.all(d, has(d.size) || !has(d.limits))",
+            "can set limits only with a size. Otherwise set spec.limits of the volume",
+            s => s.Disks.All(d => d.Size is not null || d.Limits is null)),
         new("disks", "self.protection.mode != 'Lockstep' || self.disks.all(d, !has(d.replicas) || d.replicas == 2)",
             "must have 2 replicas in mode Lockstep, because a disk must fail over to the node of the secondary VM",
             s => s.Protection.Mode != ProtectionMode.Lockstep || s.Disks.All(d => d.Replicas is null or 2)),

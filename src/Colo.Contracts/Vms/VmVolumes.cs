@@ -133,7 +133,7 @@ public static class VmVolumes
     }
 
     private static ReplicatedVolumeSpec WithSettingsOf(VmDiskSpec disk, ReplicatedVolumeSpec spec) =>
-        spec with { StoragePool = disk.StoragePool ?? spec.StoragePool, Replicas = disk.Replicas ?? spec.Replicas };
+        spec with { StoragePool = disk.StoragePool ?? spec.StoragePool, Replicas = disk.Replicas ?? spec.Replicas, Limits = disk.Limits };
 
     private static string MarkOf(ProtectedVirtualMachine vm, VmDiskSpec disk) => $"{vm.Metadata.Name}/{disk.Name}";
 }

@@ -32,6 +32,7 @@ public sealed class GuestEndpoint
     public GuestEndpoint(VolumeId volume, FrontRecord records, GuestNode node, bool follows, Action? disconnected = null)
     {
         (Volume, this.records, Node, Follows, group) = (volume, records, node, follows, node.NewId());
+        Limiter = new(node.Time);
         Export = new(volume.Uid, shape)
         {
             Description = $"{volume.Namespace}/{volume.Name}",
@@ -56,6 +57,8 @@ public sealed class GuestEndpoint
 
     /// <summary>The changes of all connections, because a flush on one connection covers those of the others.</summary>
     internal UnflushedChanges Unflushed { get; } = new();
+
+    internal RequestLimiter Limiter { get; }
 
     /// <summary>
     /// A random ID. The NBD server protects the connections of one export from each other's late requests, so a fence spares the links

@@ -39,7 +39,7 @@ public sealed class GuestFront : Front, IClientDevice
     private string lastLoss = "";
 
     private GuestFront(GuestEndpoint endpoint, INbdClientConnection client, long id, GuestTicket ticket)
-        : base(endpoint.Node.Time, endpoint.Unflushed) =>
+        : base(endpoint.Node.Time, endpoint.Unflushed, endpoint.Limiter) =>
         (this.endpoint, this.client, this.id, this.ticket) = (endpoint, client, id, ticket);
 
     public override long LengthBytes => endpoint.Export.Device.LengthBytes;

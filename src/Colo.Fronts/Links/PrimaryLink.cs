@@ -1,5 +1,7 @@
 using System.Globalization;
+using System.Text.Json.Serialization;
 using Colo.Blocks;
+using Colo.Contracts;
 using Colo.Replication;
 
 namespace Colo.Fronts;
@@ -37,12 +39,21 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     /// <summary>Only for the target of a migration: the disk was not handed over to it yet.</summary>
     public bool AwaitsHandover { get; init; }
 
-    /// <summary>The description of the NBD export.</summary>
+    /// <summary>Only for a remote link. The primary closes it when they change.</summary>
+    [JsonIgnore]
+    public IoLimits? Limits { get; init; }
+
+    /// <summary>The description of the NBD export. A front ignores the fields that follow those that it knows.</summary>
     public string Description => $"{Life}/{RecoveredLife}/{(MayMissWrites ? "incomplete" : Complete)}"
         + (Losses is { } losses ? string.Create(CultureInfo.InvariantCulture, $"/{losses.Count}/{losses.LastUnrecovered}") : "")
-        + (Losses is { AcceptedDisk: var accepted } && (!accepted.IsNone || FillRound is not null) ? $"/{accepted.Value:N}" : "")
-        + (Losses is not null && FillRound is not null ? string.Create(CultureInfo.InvariantCulture, $"/{PodUses}/{FillRound}") : "")
+        + (Losses is { AcceptedDisk: var accepted } && (!accepted.IsNone || HasFurtherFields) ? $"/{accepted.Value:N}" : "")
+        + (HasFurtherFields ? string.Create(CultureInfo.InvariantCulture, $"/{PodUses}/{FillRound ?? 0}") : "")
+        + (HasFurtherFields && Limits is { } limits
+            ? string.Create(CultureInfo.InvariantCulture, $"/{limits.OperationsPerSecond}/{limits.BytesPerSecond?.Bytes}")
+            : "")
         + (Ticket is { } ticket ? $" {ticket} {(IsSuperseded ? Superseded : AwaitsHandover ? Incoming : "current")}" : "");
+
+    private bool HasFurtherFields => Losses is not null && (FillRound is not null || Limits is not null);
 
     public static PrimaryCache Parse(string node, string? description) =>
         description?.Split(' ') is [.. var cache, var text, var state] && GuestTicket.Parse(text) is { } ticket
@@ -63,6 +74,9 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
                     : null,
                 PodUses = rest is [_, _, _, [_, ..] uses, _, ..] ? Number(uses) : null,
                 FillRound = rest is [_, _, _, _, var round, ..] ? Number(round) : null,
+                Limits = rest is [_, _, _, _, _, var operations, var bytes, ..]
+                    ? new() { OperationsPerSecond = (int?)Rate(operations), BytesPerSecond = Rate(bytes) is { } rate ? new(rate) : null }
+                    : null,
             }
             : throw Invalid();
 
@@ -83,6 +97,8 @@ public sealed record PrimaryCache(string Node, string Life, string RecoveredLife
     private bool HasRecovered(PrimaryCache former) =>
         former.Life == RecoveredLife || (RecoveredLife.Length > 0 && Losses?.Count - former.Losses?.Count > 1);
 
+    private static long? Rate(string text) => text.Length == 0 ? null : Number(text) is > 0 and var rate ? rate : throw Invalid();
+
     private static GenerationId Id(string text) => Guid.TryParseExact(text, "N", out Guid id) ? new(id) : throw Invalid();
 
     private static long Number(string text) =>
@@ -96,9 +112,12 @@ public abstract class PrimaryLink(PrimaryCache cache, long lengthBytes) : IAsync
 {
     private readonly TaskCompletionSource<string> ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    public PrimaryCache Cache => cache;
+    public PrimaryCache Cache { get; } = cache;
 
     public long LengthBytes => lengthBytes;
+
+    /// <summary>Returns the volume's limits. A link in the primary's process sees each change.</summary>
+    public Func<IoLimits?> Limits { get; init; } = () => cache.Limits;
 
     public virtual DeviceCapabilities Capabilities => new();
 

@@ -1,8 +1,8 @@
 namespace Colo.Replication;
 
 /// <summary>
-/// Keeps a resync, verify or merge within its rate limit. While the guest writes, each worker also pauses as long as it has worked. The
-/// guest so keeps at least half of the disks and the link.
+/// Keeps a resync, verify, merge or backup within its rate limit. While guests use the pool, each worker also pauses as long as it has
+/// worked. They so keep at least half of the disks and the link.
 /// </summary>
 /// <param name="guestRequests">Returns the number of guest requests so far.</param>
 internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit, TimeProvider time)
@@ -33,6 +33,14 @@ internal sealed class ResyncThrottle(Func<long> guestRequests, ResyncLimit limit
             await Task.WhenAny(Task.Delay(pause, time, end.Token), changed);
             await end.CancelAsync();
         }
+    }
+
+    /// <param name="began">The timestamp of the request's start.</param>
+    public async ValueTask<T> YieldAfterAsync<T>(ValueTask<T> request, long began, CancellationToken stopped)
+    {
+        T result = await request;
+        await PauseAsync(bytes: 0, time.GetElapsedTime(began), stopped);
+        return result;
     }
 
     internal TimeSpan PauseAfter(long bytes, TimeSpan worked)

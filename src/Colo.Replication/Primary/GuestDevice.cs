@@ -12,10 +12,10 @@ internal sealed class GuestDevice(PrimaryReplica replica, PrimaryState serve) : 
     public DeviceCapabilities Capabilities => replica.Capabilities;
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
-        replica.ReadAsync(this, offsetBytes, destination);
+        Used().ReadAsync(this, offsetBytes, destination);
 
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        replica.WriteAsync(this, offsetBytes, source, flags);
+        Used().WriteAsync(this, offsetBytes, source, flags);
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         replica.WriteZeroesAsync(this, range, flags);
@@ -23,10 +23,16 @@ internal sealed class GuestDevice(PrimaryReplica replica, PrimaryState serve) : 
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         replica.DiscardAsync(this, range, flags);
 
-    public ValueTask<BlockStatus> FlushAsync() => replica.FlushAsync(this);
+    public ValueTask<BlockStatus> FlushAsync() => Used().FlushAsync(this);
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
         replica.GetExtentsAsync(this, range, extents, maxExtents);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
+
+    private PrimaryReplica Used()
+    {
+        (IsOwn ? null : replica.Pool)?.NoteRequest();
+        return replica;
+    }
 }

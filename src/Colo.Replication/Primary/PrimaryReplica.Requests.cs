@@ -11,6 +11,8 @@ public sealed partial class PrimaryReplica
 {
     private const int MaxQuickWriteBytes = 64 << 10;
 
+    internal PoolActivity? Pool => (options.Disk as LayeredDisk)?.Pool;
+
     internal bool IsSecondaryFirst => serve.State == ServeState.Replicating && quorum.IsSecondaryFirst;
 
     internal ValueTask<BlockStatus> WriteAsync(GuestConnection guest, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)

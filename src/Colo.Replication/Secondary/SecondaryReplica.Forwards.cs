@@ -6,6 +6,8 @@ namespace Colo.Replication;
 
 public sealed partial class SecondaryReplica
 {
+    private PoolActivity? Pool => (disk as LayeredDisk)?.Pool;
+
     /// <summary>The first failed forward of this epoch. It makes the checkpoint fail.</summary>
     private LatchedError? forwardFailure;
 
@@ -27,7 +29,17 @@ public sealed partial class SecondaryReplica
     internal ValueTask<BlockStatus> ReadAsync(ReplicationTarget target, long offsetBytes, Memory<byte> destination) =>
         Accepts(target) ? disk.ReadAsync(offsetBytes, destination) : new(BlockStatus.Shutdown);
 
+    /// <summary>A resync's chunks are answered late while guests use the pool. Only the size tells them from a guest's writes.</summary>
     internal ValueTask<BlockStatus> WriteAsync(ReplicationTarget target, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
+    {
+        (isResyncTarget ? null : Pool)?.NoteRequest();
+        long began = isResyncTarget && source.Length == PrimaryReplicaOptions.DefaultResyncChunkBytes ? time.GetTimestamp() : 0;
+        ValueTask<BlockStatus> write = WriteAtOnceAsync(target, offsetBytes, source, flags);
+        return began == 0 ? write : throttle.YieldAfterAsync(write, began, closing.Token);
+    }
+
+    private ValueTask<BlockStatus> WriteAtOnceAsync(
+        ReplicationTarget target, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         BlockStatus refused = target.CheckWrite(offsetBytes, source.Length);
         if (refused != BlockStatus.Ok)

@@ -15,6 +15,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
     private readonly BufferRotation rotation;
     private readonly TermGuard terms;
     private readonly TimeProvider time;
+    private readonly ResyncThrottle throttle;
     private readonly IReplicationObserver observer;
     private readonly ErrorLatch errors;
     private readonly CopyBeforeWrite copyBeforeWrite;
@@ -47,6 +48,7 @@ public sealed partial class SecondaryReplica : IAsyncDisposable
         (disk as LayeredDisk)?.Bugs.OnBug(Tasks.Fail);
         copyBeforeWrite = new CopyBeforeWrite(disk, policy, errors, Tasks, observer);
         view = new ActiveDisk(disk, errors);
+        throttle = new(() => Pool?.Requests ?? 0, new(bytesPerSecond: 0), time);
         rotation = new BufferRotation(epochs, disk.LengthBytes, errors, Tasks, DropCheckpointOfAsync, time);
         KeepsCheckpoint = options.KeepsCheckpoint;
         SecondaryVmDisk = new VmDevice(this, viewer: null);

@@ -47,7 +47,8 @@ internal sealed class OwnDisk(IBlockDevice device, ReplicaLineage lineage, Quoru
     /// <summary>If a call in this list hangs, the other copy takes over. So it is for the calls that a guest may wait for.</summary>
     public PendingCalls Watched => quorum.LocalCalls;
 
-    public long GuestRequests => quorum.Requests;
+    /// <summary>Changes when a guest uses this volume or another one of the pool.</summary>
+    public long GuestRequests => quorum.Requests + ((file as LayeredDisk)?.Pool.Requests ?? 0);
 
     /// <summary>Ranges that are being written. Requests and copies of the same range wait for each other.</summary>
     public RangeLock InFlight { get; } = new();

@@ -259,7 +259,7 @@ public sealed partial class LayeredDisk
     private async Task MoveGrainsAsync(LayerFile removed, Layer heir)
     {
         BlockRange[] moved = [];
-        ResyncThrottle throttle = new(() => Volatile.Read(ref writeCount), new(bytesPerSecond: 0), time);
+        ResyncThrottle throttle = new(() => Volatile.Read(ref writeCount) + Pool.Requests, new(bytesPerSecond: 0), time);
         try
         {
             foreach (BlockRange[] batch in BatchesOf(removed.Durable))

@@ -186,6 +186,8 @@ public sealed partial class LayeredDisk
 
     private sealed class SnapshotDevice(LayeredDisk owner, Layer layer) : ComputedDevice, IOpenSnapshot
     {
+        private readonly ResyncThrottle throttle = new(() => owner.Pool.Requests, new(bytesPerSecond: 0), owner.time);
+
         public override long LengthBytes => layer.LengthBytes;
 
         public Layer Layer => layer;
@@ -205,7 +207,14 @@ public sealed partial class LayeredDisk
             return status == BlockStatus.Ok ? await owner.FlushAsync(layer.File!) : status;
         }
 
-        public override async ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+        /// <summary>A backup or a clone reads this way, so it yields to the guests.</summary>
+        public override ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination)
+        {
+            long began = owner.time.GetTimestamp();
+            return throttle.YieldAfterAsync(ReadAtOnceAsync(offsetBytes, destination), began, owner.closing.Token);
+        }
+
+        private async ValueTask<BlockStatus> ReadAtOnceAsync(long offsetBytes, Memory<byte> destination)
         {
             if (this.CheckRead(offsetBytes, destination.Length) is not BlockStatus.Ok and var refusal)
             {

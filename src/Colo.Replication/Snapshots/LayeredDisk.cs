@@ -71,6 +71,8 @@ public sealed partial class LayeredDisk : ILocalDisk, IFetchOwner
     /// <summary>After a bug, the layers stay as they are, and no write that needs them reaches the disk.</summary>
     internal BugLatch Bugs { get; }
 
+    internal PoolActivity Pool { get; private init; } = new();
+
     private Action<string>? Lost { get; init; }
 
     private bool IsReadOnly => disk.Capabilities.IsReadOnly;
@@ -79,9 +81,9 @@ public sealed partial class LayeredDisk : ILocalDisk, IFetchOwner
     /// <exception cref="IOException">The newest layer cannot be read now.</exception>
     /// <param name="lost">Gets the ID of a layer whose file is missing or damaged. That snapshot and the older ones are gone.</param>
     public static async Task<LayeredDisk> OpenAsync(
-        ILocalDisk disk, ILayerFiles files, ILayerList list, TimeProvider time, Action<string>? lost = null)
+        ILocalDisk disk, ILayerFiles files, ILayerList list, TimeProvider time, Action<string>? lost = null, PoolActivity? pool = null)
     {
-        LayeredDisk opened = new(disk, files, list, time) { Lost = lost };
+        LayeredDisk opened = new(disk, files, list, time) { Lost = lost, Pool = pool ?? new() };
         try
         {
             await opened.BeginAsync();

@@ -12,6 +12,7 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
     FrequentBackups.Create(),
     BuildComparison.Create(),
     ThreeCopies.Create(),
+    Neighbours.Create(),
 };
 BenchCommand.AddTo(root);
 

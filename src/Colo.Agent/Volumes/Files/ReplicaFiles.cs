@@ -35,6 +35,8 @@ public sealed class ReplicaFiles : IReplicaFiles
 
     internal ILayerRoom? LayerRoom { get; init; }
 
+    public PoolActivity Pool { get; init; } = new();
+
     internal ChecksumBudget ChecksumBudget { get; init; } = new();
 
     public string Directory { get; }

@@ -36,6 +36,8 @@ internal sealed partial class ConsumerGate
     {
         public GuestTarget Target => target;
 
+        public IoLimits? Limits => cache.Limits;
+
         public GuestTicket Ticket => cache.Ticket.GetValueOrDefault();
 
         /// <summary>The link only notifies the guest's node that the connection must fail.</summary>
@@ -63,7 +65,7 @@ internal sealed partial class ConsumerGate
     {
         PrimaryCache cache = WithTicket(await CheckAsync(target, token), target);
         GuestAdmission admission = new(target, cache);
-        DirectLink link = new(disk.OpenClient(), cache, Metrics, fence => FenceAsync(admission, fence));
+        DirectLink link = new(disk.OpenClient(), cache, Metrics, fence => FenceAsync(admission, fence)) { Limits = () => limits };
         admission.CloseAsync = () =>
         {
             link.End("the primary closed the connection");
@@ -86,7 +88,7 @@ internal sealed partial class ConsumerGate
     /// <exception cref="IOException">The guest is refused.</exception>
     public async Task<NbdExport> OpenRemoteAsync(GuestTarget target, CancellationToken token)
     {
-        PrimaryCache cache = WithTicket(await CheckAsync(target, token), target);
+        PrimaryCache cache = WithTicket(await CheckAsync(target, token), target) with { Limits = limits };
         GuestAdmission admission = new(target, cache);
         NbdExport export = new(target.ExportName, disk)
         {
@@ -275,6 +277,11 @@ internal sealed partial class ConsumerGate
             if (!admission.IsSuperseded && history.Supersedes(target.Node, admission.Ticket))
             {
                 throw new IOException("another guest has replaced this one during the handshake");
+            }
+
+            if (target.Node != node && admission.Limits != limits)
+            {
+                throw new IOException("the volume's limits have changed during the handshake");
             }
 
             // The history lacks this writer if it had no guest to replace.

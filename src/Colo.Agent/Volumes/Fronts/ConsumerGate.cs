@@ -36,6 +36,7 @@ internal sealed partial class ConsumerGate
     private Task evicted = Task.CompletedTask;
     private volatile VolumeRecord? lastRead;
     private volatile string? readFailure;
+    private volatile IoLimits? limits;
     private Task<PrimaryCache?>? describing;
     private Task<bool> storedRevocations = Task.FromResult(true);
     private long readAt;
@@ -45,6 +46,7 @@ internal sealed partial class ConsumerGate
     public ConsumerGate(ServedPrimary primary, IMultiClientDevice disk, string node, TimeProvider time)
     {
         (this.primary, this.disk, this.node, this.time) = (primary, disk, node, time);
+        limits = primary.Spec.Settings.Limits;
         BeginHistory();
         ownClient = primary.Replica.OpenOwnClient();
         firstRecord = Task.WhenAny(primary.Replica.Confirmed, Task.Delay(FirstRecordTimeout, time));
@@ -88,7 +90,7 @@ internal sealed partial class ConsumerGate
         {
             RequireNamedLocked(target);
             EvictLocked(a => a.Node == target.Consumer);
-            link = new(disk.OpenClient(), cache, Metrics, UsesThreads ? new() : null);
+            link = new(disk.OpenClient(), cache, Metrics, UsesThreads ? new() : null) { Limits = () => limits };
             AdmitLocked(new(target.Consumer, target.Token, Export: null, link));
             replaced = evicted;
         }
@@ -121,7 +123,7 @@ internal sealed partial class ConsumerGate
             {
                 export = new(ConsumerGates.ExportNameOf(target), disk)
                 {
-                    Description = cache.Description,
+                    Description = (cache with { Limits = limits }).Description,
                     DisconnectsOnShutdown = true,
                     Access = new(),
                     Connected = _ => Used?.Invoke(),
@@ -184,6 +186,20 @@ internal sealed partial class ConsumerGate
             return primary.AwaitsFill() ? FilledExports.Refusal
                 : isInUse ? "it is in use. Stop the pod or guest that uses it, and the copy starts"
                 : null;
+        }
+    }
+
+    /// <summary>The fronts of other nodes get the limits in their handshake, so they must connect again.</summary>
+    public void Limit(IoLimits? next)
+    {
+        lock (guard)
+        {
+            if (next != limits)
+            {
+                limits = next;
+                EvictLocked(admission => admission.Export is not null);
+                EvictGuestsLocked(guest => guest.Target.Node != node);
+            }
         }
     }
 

@@ -19,6 +19,8 @@ internal sealed class PrimaryExport(ConsumerGate gate, ConsumerGates gates, Gues
 
     public IReadOnlyDictionary<string, IReadOnlyList<long>> Latencies() => GuestExport.LatenciesOf(gate.Metrics);
 
+    public void Limit(IoLimits? limits) => gate.Limit(limits);
+
     public void Disconnect()
     {
         gate.Disconnect();

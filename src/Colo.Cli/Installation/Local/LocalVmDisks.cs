@@ -30,6 +30,7 @@ internal static class LocalVmDisks
                 {
                     Size = wanted.Spec.Size,
                     Source = disk.Source ?? existing.Spec.Source,
+                    Limits = disk.Limits,
                     StoragePool = disk.StoragePool ?? existing.Spec.StoragePool,
                     Replicas = vm.Spec.IsFirmwareDisk(disk) ? wanted.Spec.Replicas : disk.Replicas ?? existing.Spec.Replicas,
                 },

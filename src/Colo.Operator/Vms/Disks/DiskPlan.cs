@@ -59,6 +59,7 @@ internal sealed record DiskPlan
         {
             Size = new(Math.Max(wanted.Size.Bytes, leastBytes)),
             Replicas = disk.Replicas ?? spec.Replicas,
+            Limits = isOwn ? disk.Limits : disk.Limits ?? spec.Limits,
 
             // A volume that was used and now lacks its content is being restored.
             Source = isOwn && lacksContent && !IsUsed ? wanted.Source : spec.Source,

@@ -104,6 +104,7 @@ internal sealed class DiskProvisioner(
                 Set("/metadata/resourceVersion", seen.Metadata.ResourceVersion),
                 Set("/spec/size", plan.Update!.Size),
                 Set("/spec/replicas", plan.Update.Replicas),
+                Set("/spec/limits", plan.Update.Limits),
                 Set("/spec/source", plan.Update.Source),
             ],
             subresource: null, token);

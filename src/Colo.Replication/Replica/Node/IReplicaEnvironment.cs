@@ -114,6 +114,10 @@ public interface IGuestExport
 
     IReadOnlyDictionary<string, IReadOnlyList<long>> Latencies();
 
+    void Limit(IoLimits? limits)
+    {
+    }
+
     /// <summary>Cuts all connections. Their requests may still be waiting for the disk. New connections may come.</summary>
     void Disconnect();
 

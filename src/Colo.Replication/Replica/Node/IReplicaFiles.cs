@@ -18,6 +18,8 @@ public interface IReplicaFiles
 
     bool HasDisk { get; }
 
+    PoolActivity Pool => new();
+
     /// <summary>A flush has failed since the disk was last opened, also in a former process.</summary>
     bool HasFailedFlush { get; }
 
@@ -110,7 +112,7 @@ internal static class ReplicaDisks
         ReplicaSpec spec = metadata.Current.Spec;
         LayeredDisk disk = await LayeredDisk.OpenAsync(
             await files.CheckedAsync(files.OpenDisk(spec), metadata, environment), files.Layers, metadata, environment.Time,
-            lost => environment.Logs.CreateLogger<LayeredDisk>().SnapshotsLost(spec.Uid, lost));
+            lost => environment.Logs.CreateLogger<LayeredDisk>().SnapshotsLost(spec.Uid, lost), files.Pool);
         await disk.SavedBlocks.TryLoadAsync();
         return disk;
     }

@@ -226,6 +226,7 @@ public sealed partial class PrimaryRole
         (replica.ResyncSettings, replica.WantsSingleCopy) = (spec.Settings.Resync, spec.Settings.Replicas == 1);
         replica.RecoversCheckpoint = spec.RecoversCheckpoint;
         links.LimitSilence(spec.FastTimeout);
+        guest.Limit(spec.Settings.Limits);
     }
 
     /// <summary>An empty ID selects the running verify, or starts a new one. A rate of 0 means no limit.</summary>

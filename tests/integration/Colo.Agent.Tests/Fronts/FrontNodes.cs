@@ -83,6 +83,14 @@ public sealed class FrontNodes : IAsyncLifetime
         return uid;
     }
 
+    /// <param name="limits">The section of the spec, as JSON.</param>
+    public async Task LimitAsync(string uid, string limits)
+    {
+        PrepareRequest request = Prepare(uid, Record(uid).Term, Role.Primary);
+        request.Settings = $$"""{"limits": {{limits}} }""";
+        await Client(Record(uid).Primary).PrepareAsync(request);
+    }
+
     public IVolumeFront Open(string node, string uid, ConsumerAccess access = ConsumerAccess.Exclusive, long token = 0) =>
         users[node].Fronts.Open(new("test", uid, uid, SizeBytes, access, token) { CacheFile = directory.File($"cache-{node}-{uid}") });
 

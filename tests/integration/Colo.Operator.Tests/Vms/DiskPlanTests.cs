@@ -39,4 +39,16 @@ public sealed class DiskPlanTests
         root.Spec.Replicas.ShouldBe(expected);
         (DiskPlan.Of(vm, firmware, variables, root).Update ?? variables.Spec).Replicas.ShouldBe(expected);
     }
+
+    [Fact]
+    public void A_volume_gets_and_loses_the_limits_of_its_disk()
+    {
+        VmDiskSpec disk = new() { Name = "root", Size = new(1 << 20), Limits = new() { OperationsPerSecond = 100 } };
+        ProtectedVirtualMachine vm = new() { Metadata = new() { Name = "erp" }, Spec = new() { Memory = new(1 << 30), Disks = [disk] } };
+        ReplicatedVolume volume = vm.NewVolumeFor(disk)!;
+
+        volume.Spec.Limits.ShouldBe(disk.Limits);
+        DiskPlan.Of(vm, disk, volume).Update.ShouldBeNull();
+        DiskPlan.Of(vm, disk with { Limits = null }, volume).Update.ShouldNotBeNull().Limits.ShouldBeNull();
+    }
 }

@@ -104,6 +104,11 @@ internal static class Fio
         }
 
         double cpu = (after.CpuSeconds - before.CpuSeconds) * 1e6 / requests;
-        return new LoadResult(iops, bandwidth, median, p99, max, requests, cpu, after.FileBytes - before.FileBytes);
+        return new LoadResult(iops, bandwidth, median, p99, max, requests, cpu, after.FileBytes - before.FileBytes)
+        {
+            FlushP99Microseconds = job.GetProperty("sync").GetProperty("lat_ns").TryGetProperty("percentile", out JsonElement flushes)
+                ? flushes.GetProperty("99.000000").GetDouble() / 1000
+                : 0,
+        };
     }
 }

@@ -9,4 +9,8 @@ internal sealed record LoadResult(
     double MaxMicroseconds,
     long Requests,
     double ServerCpuMicrosecondsPerRequest,
-    long ServerFileBytes);
+    long ServerFileBytes)
+{
+    /// <summary>fio leaves the flushes out of the other latencies.</summary>
+    public double FlushP99Microseconds { get; init; }
+}

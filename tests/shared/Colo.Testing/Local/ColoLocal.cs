@@ -89,6 +89,14 @@ public sealed class ColoLocal : IAsyncDisposable
         Secondary = status.TryGetProperty("currentSecondary", out JsonElement secondary) ? secondary.GetString() ?? "" : "";
     }
 
+    /// <summary>Adds or changes what the manifests describe.</summary>
+    public async Task ApplyAsync(string manifests, params string[] arguments)
+    {
+        string file = Path.Combine(Path.GetDirectoryName(directory)!, "more.yaml");
+        await File.WriteAllTextAsync(file, manifests);
+        await CtlAsync(["up", "-f", file, .. arguments]);
+    }
+
     public Task CheckpointAsync() => CtlAsync("checkpoint");
 
     public int AgentPid(string node)

@@ -1,0 +1,12 @@
+namespace Colo.Replication;
+
+/// <summary>Shows work in the background whether guests use its pool, through any volume that has a copy there.</summary>
+public sealed class PoolActivity
+{
+    private long requests;
+
+    /// <summary>Only a change has a meaning, because concurrent requests may count as one.</summary>
+    internal long Requests => Volatile.Read(ref requests);
+
+    internal void NoteRequest() => Volatile.Write(ref requests, requests + 1);
+}
