@@ -145,7 +145,8 @@ public static partial class VolumeRules
         size.Bytes > MaxSizeBytes ? size : new((size.Bytes + GrainBytes - 1) / GrainBytes * GrainBytes);
 
     private static VolumeRule RuleOf(SpecField field, FieldLimit limit) =>
-        new(field.Path, limit.Cel, limit.Message, spec => field.ValueIn(spec) is not { } value || limit.Holds(value))
+        new(field.Path, field.Scope is null ? limit.Cel : null, limit.Message,
+            spec => field.ValueIn(spec) is not { } value || limit.Holds(value))
         {
             ForNewVolumes = limit.ForNewVolumes,
         };

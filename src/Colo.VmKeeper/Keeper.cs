@@ -86,7 +86,8 @@ internal sealed class Keeper
 
             if ((vm.Own.State, vm.Own.MigrationFault) == (own.State, own.MigrationFault))
             {
-                TimeSpan pause = own.State is VmState.Copying or VmState.Listening or VmState.Migrating ? BusyPause : IdlePause;
+                TimeSpan pause =
+                    own.State is VmState.Copying or VmState.Listening or VmState.Migrating or VmState.Migrated ? BusyPause : IdlePause;
                 await vm.Qemu.News.WaitAsync(pause, either.Token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 stop.ThrowIfCancellationRequested();
             }
@@ -126,8 +127,9 @@ internal sealed class Keeper
         {
             KeeperStep.GoLive or KeeperStep.Supervise => running.SuperviseAsync(monitor, token),
             KeeperStep.PressPowerButton => ShutDownAsync(monitor, token),
-            KeeperStep.AwaitSource or KeeperStep.ReceiveMemory or KeeperStep.ResumeOnTarget or KeeperStep.BeginMigration
-                or KeeperStep.WatchMigration or KeeperStep.EndMigration => migration.RunAsync(step, monitor, order, token),
+            KeeperStep.AwaitSource or KeeperStep.ReceiveMemory or KeeperStep.AwaitHandOver or KeeperStep.ResumeOnTarget
+                or KeeperStep.BeginMigration or KeeperStep.WatchMigration or KeeperStep.HandOver or KeeperStep.EndMigration =>
+                migration.RunAsync(step, monitor, order, token),
             _ => lockstep.RunAsync(step, monitor, order, token),
         });
     }

@@ -95,7 +95,10 @@ internal sealed record VmChange(JsonObject MergePatch, Func<VmStatus, VmChangeRe
                 {
                     VmRequest.Restart => ResultOfRestart(before, status),
                     VmRequest.Migrate or VmRequest.Upgrade => ResultOfMigration(before, status),
-                    VmRequest.CancelMigration => ResultOfBoot(status),
+                    VmRequest.CancelMigration when status.Record.Migration is not null => null,
+                    VmRequest.CancelMigration => status.Record.LastMigration is { Failure: null } done
+                        ? new(IsSuccess: false, $"came too late: the VM has {done.DescribeResult()}")
+                        : ResultOfBoot(status),
                     _ => ResultOfFailover(before, status, acceptsReboot),
                 },
             })

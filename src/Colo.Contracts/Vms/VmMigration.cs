@@ -58,7 +58,7 @@ public sealed record VmMigration
     /// <summary>Time for which the guest stood still between the two nodes.</summary>
     public Duration? Pause { get; init; }
 
-    /// <summary>The reason why the VM has not moved. Absent after a success.</summary>
+    /// <summary>The reason why the VM has not moved, or why the migration is being cancelled. Absent after a success.</summary>
     public string? Failure { get; init; }
 
     /// <summary>Continues a sentence that begins with "The VM has".</summary>

@@ -53,9 +53,6 @@ public interface IVmHost
     /// <summary>Stores the status with a changed record. Throws if the stored record is not the one that this reconcile has read.</summary>
     Task StoreRecordAsync(VmStatus status, CancellationToken token);
 
-    /// <summary>Throws if no record could be stored now. Changes nothing.</summary>
-    Task ProbeStoreAsync(CancellationToken token) => Task.CompletedTask;
-
     /// <summary>Starts the keeper and <see cref="VmDirectory.QemuScript"/>. Does nothing if they exist.</summary>
     /// <param name="isSecondary">The instance needs twice the guest's memory.</param>
     Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token);

@@ -14,9 +14,6 @@ internal sealed class KeeperLink : IAsyncDisposable
     /// <summary>Each answer with news causes a reconcile, and a faulty node may have news all the time.</summary>
     private static readonly TimeSpan ShortestCallInterval = TimeSpan.FromMilliseconds(50);
 
-    /// <summary>A VM that migrates is reconciled five times a second, unless the operator has lost the API server.</summary>
-    private static readonly TimeSpan StaleAfter = TimeSpan.FromSeconds(2);
-
     /// <summary>Two IPv6 addresses, a key and nine ports take less than 220 bytes.</summary>
     private const int MaxEndpointBytes = 256;
 
@@ -32,13 +29,10 @@ internal sealed class KeeperLink : IAsyncDisposable
     private long? silentSince;
     private long? agentSilentSince;
     private long failedAt;
-    private long sentAt;
-    private bool isDoubted;
 
     public KeeperLink(IAgents agents, string node, VmOrder first, TimeProvider time, Action changed)
     {
         (this.agents, this.node, order, this.time, this.changed) = (agents, node, first, time, changed);
-        sentAt = time.GetTimestamp();
         running = Task.Run(RunAsync);
     }
 
@@ -75,24 +69,11 @@ internal sealed class KeeperLink : IAsyncDisposable
     {
         lock (guard)
         {
-            (sentAt, agents) = (time.GetTimestamp(), ofDisks ?? agents);
-            if (!Equals(next, order) || isDoubted)
+            agents = ofDisks ?? agents;
+            if (!Equals(next, order))
             {
                 _ = replaced.CancelAsync();
-                (order, replaced, isDoubted) = (next, new(), false);
-            }
-        }
-    }
-
-    /// <summary>Makes an order to migrate stale at once, until the next <see cref="Send"/>.</summary>
-    public void Doubt()
-    {
-        lock (guard)
-        {
-            if (order?.Goal == VmGoal.Migrate && !isDoubted)
-            {
-                _ = replaced.CancelAsync();
-                (replaced, isDoubted) = (new(), true);
+                (order, replaced) = (next, new());
             }
         }
     }
@@ -120,7 +101,6 @@ internal sealed class KeeperLink : IAsyncDisposable
             lock (guard)
             {
                 (next, ofDisks, token) = (order?.Clone(), agents, replaced.Token);
-                next?.IsStale = next.Goal == VmGoal.Migrate && (isDoubted || time.GetElapsedTime(sentAt) > StaleAfter);
             }
 
             if (next is null)

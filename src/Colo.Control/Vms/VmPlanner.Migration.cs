@@ -2,7 +2,7 @@ using Colo.Contracts;
 
 namespace Colo.Control;
 
-// The rules of a live migration. One change of the record decides whether the source or the target continues.
+// The rules of a live migration. The source decides whether it or the target continues, and the record follows.
 public static partial class VmPlanner
 {
     /// <summary>A drain waits this long for a migration that cannot begin. The time in which a disk is copied does not count.</summary>
@@ -10,6 +10,8 @@ public static partial class VmPlanner
 
     /// <summary>After this many failures, a drain reboots the VM.</summary>
     private const int MaxMigrationAttempts = 2;
+
+    private const string Cancelled = "it was cancelled";
 
     /// <summary>True if a drain or an evacuation must wait for the VM. A secondary VM takes over during the eviction.</summary>
     public static bool HoldsNode(VmInput input) =>
@@ -71,9 +73,23 @@ public static partial class VmPlanner
 
     /// <summary>The endpoint of the target, as soon as the source may use it.</summary>
     internal static VmEndpoint EndpointOfTarget(VmInput input) =>
-        input is { Secondary.Report.Endpoint: { } endpoint, Primary.Report.Qemu.Length: > 0 } && VmHardware.DifferenceOfNodes(input) is null
+        input is { Secondary.Report.Endpoint: { } endpoint, Primary.Report.Qemu.Length: > 0, Record.Migration.Failure: null }
+        && VmHardware.DifferenceOfNodes(input) is null
             ? endpoint
             : new();
+
+    /// <summary>A source never leaves the state Migrated, and a target runs only with the disks.</summary>
+    internal static bool HasHandedOver(VmInput input, VmInstance target) => SourceReportOn(input, target)?.State switch
+    {
+        VmState.Migrated => true,
+        VmState.Running => false,
+        _ => input.Secondary.State == VmState.Running,
+    };
+
+    /// <summary>Until then, the source may still hand the guest over, and dropping the target would kill it.</summary>
+    internal static bool HasSourceGivenUp(VmInput input) =>
+        input is { Primary: { Answers: true, Report: { State: VmState.Running } source }, Record.Migration: { Target: { } target } going }
+        && (source.SecondaryToken == target.Token || (going.Failure is not null && source.Revision >= input.Record.Revision));
 
     private static VmReason? LastingObstacle(VmRecord record) => record.Machine switch
     {
@@ -116,37 +132,53 @@ public static partial class VmPlanner
             return input.Primary.State == VmState.Running ? CompleteMigration(input, migration) : null;
         }
 
-        if (FaultOfMigration(input, target) is { } fault)
+        if ((migration.Failure ?? FaultOfMigration(input, target)) is { } fault)
         {
-            return FailMigration(input, fault);
+            return HasSourceGivenUp(input) ? FailMigration(input, fault)
+                : migration.Failure is null ? Change(record with { Migration = migration with { Failure = fault } })
+                : null;
         }
 
-        if (target.Stage == InstanceStage.Launching && input.Secondary.Answers)
-        {
-            return Change(record with { Migration = migration with { Target = target with { Stage = InstanceStage.Started } } });
-        }
-
-        // The target's report is not enough, because QEMU resumes a source that has missed the end of the copy.
-        // A source that has reported the end continues only after the record has dropped this target.
-        return input.Secondary is { Answers: true, State: VmState.Migrated }
-            && SourceReportOn(input, target) is { State: VmState.Migrated } source
-            ? Change(record with
-            {
-                Term = record.Term + 1,
-                Primary = target,
-                Machine = record.Machine! with { Image = migration.Image },
-                MigrationFailure = null,
-
-                // The new instance is young, but its guest is no crashing one.
-                PrimaryFailure = record.PrimaryFailure is { } old ? old with { Count = 0 } : null,
-                Migration = migration with
-                {
-                    Target = null,
-                    BytesPerSecond = source.Migration?.BytesPerSecond,
-                    Pause = WithinMigration(input, source.Migration?.LastPass?.ToTimeSpan()),
-                },
-            })
+        return target.Stage == InstanceStage.Launching && input.Secondary.Answers
+            ? Change(record with { Migration = migration with { Target = target with { Stage = InstanceStage.Started } } })
             : null;
+    }
+
+    /// <summary>Comes before all rules that drop an instance, because the guest may already run on the target.</summary>
+    private static VmPlan? FollowHandOver(VmInput input)
+    {
+        if (input.Record is not { Primary: { } primary, Migration: { Target: { } target } migration } record)
+        {
+            return null;
+        }
+
+        if (!HasHandedOver(input, target))
+        {
+            // A new operator has not called the keeper yet.
+            return input.Secondary is { Report: null, SilentFor.Ticks: 0, Hosted: not null }
+                && EndOf(primary, input.Primary, input.Now) is not null
+                    ? NotProtected(VmStatusReason.Migrating, $"the target on {target.Node} has not reported yet")
+                    : null;
+        }
+
+        MigrationReport? copy = SourceReportOn(input, target)?.Migration;
+        return Change(record with
+        {
+            Term = record.Term + 1,
+            Primary = target with { Stage = InstanceStage.Started },
+            Machine = record.Machine! with { Image = migration.Image },
+            MigrationFailure = null,
+
+            // The new instance is young, but its guest is no crashing one.
+            PrimaryFailure = record.PrimaryFailure is { } old ? old with { Count = 0 } : null,
+            Migration = migration with
+            {
+                Target = null,
+                Failure = null,
+                BytesPerSecond = copy?.BytesPerSecond,
+                Pause = WithinMigration(input, copy?.LastPass?.ToTimeSpan()),
+            },
+        });
     }
 
     private static string? FaultOfMigration(VmInput input, VmInstance target)
@@ -160,9 +192,6 @@ public static partial class VmPlanner
             : seen.Hosted?.State == HostedState.Terminating ? $"the pod of the target on {node} is being deleted"
             : (target.Stage == InstanceStage.Launching ? seen.AgentSilentFor : seen.SilentFor) >= patience
                 ? $"the target on {node} does not answer"
-            : source is { State: VmState.Migrated } && source.Migration?.Waiting?.ToTimeSpan() > patience
-                && seen is { Answers: true, State: not VmState.Migrated }
-                ? $"the target on {node} has not confirmed the end of the copy"
             : DiskWithoutCopyOn(input, node) is { } disk ? $"the volume {disk.Volume} has left {node}"
             : input.Now - target.CreationTime > LaunchTimeout + input.Spec.CopyTimeout ? "a QEMU does not answer its keeper"
             : VmHardware.DifferenceOfNodes(input);
@@ -188,7 +217,8 @@ public static partial class VmPlanner
         {
             MigrationFailure = ReasonToLeave(input) is null ? null : Failure(input, fault, input.Record.MigrationFailure?.Count ?? 0),
         },
-        new(VmEventReason.MigrationFailed, $"The migration to {input.Record.Migration!.Node} has failed: {fault}", IsWarning: true));
+        fault == Cancelled ? null : new(
+            VmEventReason.MigrationFailed, $"The migration to {input.Record.Migration!.Node} has failed: {fault}", IsWarning: true));
 
     private static VmRecord EndMigration(VmInput input, string failure) => input.Record.Migration is not { } migration
         ? input.Record
@@ -254,8 +284,8 @@ public static partial class VmPlanner
             VmRequest.Migrate => BeginMigration(input, "that was requested", input.Record.Machine!.Image),
             VmRequest.Upgrade => BeginMigration(input, "the current QEMU was requested", input.Image),
             _ => Change(
-                EndMigration(input, "it was cancelled"),
-                new(VmEventReason.RequestAccepted, $"The migration to {input.Record.Migration!.Node} is cancelled")),
+                input.Record with { Migration = input.Record.Migration! with { Failure = input.Record.Migration.Failure ?? Cancelled } },
+                new(VmEventReason.RequestAccepted, $"The migration to {input.Record.Migration.Node} is being cancelled")),
         };
         answer = answer with { Outcome = RequestOutcome.Accepted, Message = plan.Event!.Message };
         return plan with { Next = plan.Next! with { LastRequest = answer } };

@@ -29,6 +29,7 @@ public static partial class VmPlanner
     public static VmPlan Plan(VmInput input) => NoteEndOfGuest(
         input,
         KeepSecondaryThatMayBeNewer(input)
+        ?? FollowHandOver(input)
         ?? RepairRestoredRecord(input)
         ?? NoteProgress(input)
         ?? TakeOver(input)

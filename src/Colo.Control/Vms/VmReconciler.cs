@@ -100,10 +100,6 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
         {
             await host.StoreRecordAsync(status, token);
         }
-        else if (input.Record.Migration?.Target is not null)
-        {
-            await RequireStoreAsync(host, token);
-        }
 
         input.Group?.Publish(VmPlanner.MemberOf(input, plan));
         await SendOrdersAsync(input, goal, vm.Metadata.Namespace);
@@ -186,20 +182,6 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
             };
     }
 
-    /// <summary>After its last pass, a guest stays paused until the record has changed. The source omits that pass if in doubt.</summary>
-    private async Task RequireStoreAsync(IVmHost host, CancellationToken token)
-    {
-        try
-        {
-            await host.ProbeStoreAsync(token);
-        }
-        catch (IOException)
-        {
-            links.Values.ToList().ForEach(link => link.Doubt());
-            throw;
-        }
-    }
-
     private async Task SendOrdersAsync(VmInput input, VmGoal goal, string space)
     {
         VmRecord record = input.Record;
@@ -231,7 +213,9 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 Goal = goal,
                 Disks = { record.Machine!.OwnDisks.Select(disk => disk.Uid) },
                 DiskBytes = { input.Disks.Select(disk => input.StalledDisk is null ? disk.SizeBytes : 0) },
-                Secondary = secondary is null ? null : new(secondary) { Token = record.Partner!.Token },
+                Secondary = secondary is null ? null
+                    : new(secondary) { Token = record.Migration?.Failure is null ? record.Partner!.Token : 0 },
+                IsTargetSilent = goal == VmGoal.Migrate && input.Secondary.SilentFor > TimeSpan.Zero,
                 CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
                 HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),
                 ComparePackets = input.Spec.Protection.ComparePackets,

@@ -71,12 +71,9 @@ internal static class VmRecordRules
             Assert(input.WantsToRun, "a VM that is stopped or deleted does not boot");
             Assert(input.Disks.All(disk => disk.Obstacle is null) && HasAllDisks(input, primary), "a VM boots beside its ready disks");
         }
-        else if (primary == former.Migration?.Target && next.Migration?.Target is null)
+        else if (primary.Token == former.Migration?.Target?.Token && next.Migration?.Target is null)
         {
-            Assert(
-                input is { Secondary: { Answers: true, State: VmState.Migrated }, Primary.Report: { State: VmState.Migrated } source }
-                    && source.SecondaryToken == primary.Token,
-                "the target of a migration continues only when both keepers report the end of the copy");
+            Assert(VmPlanner.HasHandedOver(input, primary), "the target of a migration continues only after its source has decided so");
         }
         else
         {

@@ -75,6 +75,7 @@ public sealed class GuestEndpoint
     /// <summary>Queries the primary for the size of the disk, and whether it admits a guest. A secondary VM needs no primary.</summary>
     public async ValueTask<NbdExportAnswer> FindAsync(GuestExportName name, bool isTcp, CancellationToken token)
     {
+        bool isRequest = name.Kind is GuestKind.Drop or GuestKind.Handover or GuestKind.Arrival;
         try
         {
             if (name.Kind is GuestKind.Trigger or GuestKind.Secondary or GuestKind.Takeover
@@ -87,17 +88,17 @@ public sealed class GuestEndpoint
             PrimaryTerm primary = await FindPrimaryAsync(token);
             await using PrimaryLink link = await ConnectAsync(primary, Node.NewId(), purpose, name.AsNewConnection, token);
             (shape.LengthBytes, shape.Capabilities) = (Math.Max(shape.LengthBytes, link.LengthBytes), link.Capabilities);
-            if (name.Kind == GuestKind.Handover)
+            if (name.Kind is GuestKind.Handover or GuestKind.Arrival)
             {
                 Node.Notes?.Write(Volume.Uid, new(link.Cache, primary.Term, Node.Name));
                 Interlocked.Exchange(ref handedOverTo, name.Token);
             }
 
-            return NbdExportAnswer.Serve(name.Kind is GuestKind.Drop or GuestKind.Handover ? empty : Export);
+            return NbdExportAnswer.Serve(isRequest ? empty : Export);
         }
         catch (IOException e)
         {
-            return Refusal(e.Message, mayRetry: name.Kind is GuestKind.Takeover or GuestKind.Drop or GuestKind.Handover);
+            return Refusal(e.Message, mayRetry: isRequest || name.Kind == GuestKind.Takeover);
         }
         catch (VolumeFaultException e)
         {

@@ -18,6 +18,7 @@ public readonly record struct GuestExportName(string Disk, long Token, GuestKind
         GuestKind.Drop => GuestPurpose.DropFollower,
         GuestKind.Incoming => GuestPurpose.OpenIncoming,
         GuestKind.Handover => GuestPurpose.HandOver,
+        GuestKind.Arrival => GuestPurpose.AwaitHandOver,
         _ => GuestPurpose.OpenAfterTakeover,
     };
 
@@ -31,6 +32,7 @@ public readonly record struct GuestExportName(string Disk, long Token, GuestKind
         [var uid, "drop"] => new(uid, token, GuestKind.Drop),
         [var uid, "incoming"] => new(uid, token, GuestKind.Incoming),
         [var uid, "handover"] => new(uid, token, GuestKind.Handover),
+        [var uid, "arrival"] => new(uid, token, GuestKind.Arrival),
         _ => new(disk, token),
     };
 }
@@ -51,6 +53,7 @@ public enum GuestKind
     Incoming,
 
     Handover,
+    Arrival,
 }
 
 public enum GuestPurpose
@@ -74,6 +77,9 @@ public enum GuestPurpose
 
     /// <summary>Only makes the given token the highest one, unless it was dropped. The link carries no request.</summary>
     HandOver,
+
+    /// <summary>Like HandOver, but only after another connection has begun that.</summary>
+    AwaitHandOver,
 }
 
 /// <summary>The primary that one connection of a guest wants to use.</summary>

@@ -22,6 +22,7 @@ internal static class SchemaBuilder
             [.. VolumeRules.All.Select(r => (r.Path, r.Message)), .. VolumeRules.Changes.Select(r => (r.Path, r.Message))]);
         root.With((Validations, VolumeRules.Changes.Select(r => Rule(r.Cel, r.Message, "spec." + r.Path))));
         root.At("spec").With((Validations, VolumeRules.All.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, r.Path))));
+        AddScopedRules(root, SpecField.All);
 
         // A CEL rule reads the size, so it needs a bound. Every quantity fits.
         root.At("status.size").With(("maxLength", 32));
@@ -46,15 +47,7 @@ internal static class SchemaBuilder
         JsonObject root = Build(typeof(ProtectedVirtualMachine), fields, [.. rules.Select(r => (r.Path, r.Message))]);
         root.At("spec").With((Validations, rules.Where(r => r.Cel is not null).Select(r => Rule(r.Cel!, r.Message, UpToList(r.Path)))));
         root.With((Validations, new[] { Rule(VmRules.NoLockstepWithOffloadsCel, VmRules.NoLockstepWithOffloads, "spec.protection.mode") }));
-        foreach (SpecField field in fields.Where(field => field.Scope is not null))
-        {
-            JsonObject scope = root.At("spec." + field.Scope!.Path);
-            foreach (FieldLimit limit in field.Limits.Where(limit => limit.Cel is not null))
-            {
-                ((scope["items"] ?? scope)[Validations] ??= new JsonArray()).AsArray()
-                    .Add(Rule(limit.Cel!, limit.Message, field.PathInScope));
-            }
-        }
+        AddScopedRules(root, fields);
 
         // The field exists only so that its rule can give the reason. The API server would drop an unknown field.
         JsonObject device = new() { ["type"] = "object", ["x-kubernetes-preserve-unknown-fields"] = true };
@@ -201,4 +194,17 @@ internal static class SchemaBuilder
 
     private static JsonObject At(this JsonObject root, string path) => path.Split('.').Aggregate(root, (schema, name) =>
         (schema["items"] ?? schema)["properties"]?[name]?.AsObject() ?? throw new InvalidOperationException($"there is no field {path}"));
+
+    private static void AddScopedRules(JsonObject root, IEnumerable<SpecField> fields)
+    {
+        foreach (SpecField field in fields.Where(field => field.Scope is not null))
+        {
+            JsonObject scope = root.At("spec." + field.Scope!.Path);
+            foreach (FieldLimit limit in field.Limits.Where(limit => limit.Cel is not null))
+            {
+                ((scope["items"] ?? scope)[Validations] ??= new JsonArray()).AsArray()
+                    .Add(Rule(limit.Cel!, limit.Message, field.PathInScope));
+            }
+        }
+    }
 }

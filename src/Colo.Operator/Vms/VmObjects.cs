@@ -68,10 +68,6 @@ internal sealed class VmObjects(
         ],
         "status", token);
 
-    /// <summary>A patch that changes nothing. It takes the same way through the API server as a record.</summary>
-    public Task ProbeStatusAsync(Resource<ProtectedVirtualMachine> vm, CancellationToken token) =>
-        vms.JsonPatchAsync(vm.Key, [Step("test", "/metadata/uid", vm.Uid)], "status", token);
-
     public Task RequestSwitchoverAsync(ObjectKey volume, string node, CancellationToken token) => volumes.MergePatchAsync(
         volume,
         Annotate(new()

@@ -190,8 +190,6 @@ internal sealed class VmSession(Resource<ProtectedVirtualMachine> first, VmWatch
         writtenAt = time.GetTimestamp();
     }
 
-    public Task ProbeStoreAsync(CancellationToken token) => objects.ProbeStatusAsync(Vm, token);
-
     public async Task LaunchAsync(VmInstance instance, VmMachine machine, bool isSecondary, CancellationToken token)
     {
         if (machine.Networks.Any(network => network.IsPodNetwork))

@@ -125,9 +125,16 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
     public Task DropSecondaryAsync(long secondaryToken) => Task.WhenAll(Machine.OwnDisks.Select(
         async disk => await (await ConnectAsync(disk, "drop", CancellationToken.None, secondaryToken)).DisposeAsync()));
 
-    /// <summary>On the target of a migration. The disks then serve it, and fence the source. May be repeated.</summary>
+    /// <summary>The disks then serve that target of a migration, and fence the source. May be repeated.</summary>
     /// <exception cref="IOException">A disk is unavailable, or the migration was cancelled.</exception>
-    public Task HandOverAsync(CancellationToken token) => RetryAsync(disk => TryOpenAsync(disk, "handover", instanceToken, token), token);
+    public Task HandOverAsync(long targetToken, CancellationToken token) =>
+        RetryAsync(disk => TryOpenAsync(disk, "handover", targetToken, token), token);
+
+    /// <summary>On the target. True if the source has handed over all disks, or does so within a second.</summary>
+    public Task<bool> HaveArrivedAsync(CancellationToken token) => TryOpenAllAsync("arrival", token);
+
+    /// <summary>On the target. The first connection of a process is slow, and must not be the one of the pause.</summary>
+    public Task WarmUpAsync(CancellationToken token) => TryOpenAllAsync("incoming", token);
 
     /// <summary>On the source of a migration. The disks then reject a handover to that target. May be repeated.</summary>
     /// <exception cref="IOException">A disk is unavailable, or was handed over.</exception>
@@ -212,6 +219,9 @@ internal sealed class VmDisks(VmMachine machine, VmDirectory directory, long ins
             return e.Message.Split(": ", 2)[^1].TrimEnd('.');
         }
     }
+
+    private async Task<bool> TryOpenAllAsync(string export, CancellationToken token) =>
+        (await Task.WhenAll(Machine.OwnDisks.Select(disk => TryOpenAsync(disk, export, instanceToken, token)))).All(fault => fault is null);
 
     private async Task<string?> TryOpenAsync(VmDisk disk, string export, long fencingToken, CancellationToken token)
     {

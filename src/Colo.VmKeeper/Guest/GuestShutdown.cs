@@ -51,9 +51,7 @@ internal sealed class GuestShutdown(VmDirectory directory, TimeProvider time)
         return waited < (hasRecentOrder && own.State != VmState.Running ? ControlPlaneWait : KillWait) ? ordered : own.State switch
         {
             VmState.Running or VmState.Copying or VmState.Protected or VmState.Isolated => KeeperStep.PressPowerButton,
-
-            // The disks let only one of the two instances continue.
-            VmState.Migrating or VmState.Migrated => KeeperStep.EndMigration,
+            VmState.Migrating => KeeperStep.EndMigration,
             _ => ordered,
         };
     }

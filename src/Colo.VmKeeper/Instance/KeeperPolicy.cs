@@ -69,9 +69,11 @@ internal enum KeeperStep
     TakeOver,
     AwaitSource,
     ReceiveMemory,
+    AwaitHandOver,
     ResumeOnTarget,
     BeginMigration,
     WatchMigration,
+    HandOver,
     EndMigration,
     Abandon,
     GiveUp,
@@ -107,14 +109,14 @@ internal static class KeeperPolicy
             { IsSecondary: true, State: VmState.Following } => KeeperStep.WatchCheckpoints,
             { IsSecondary: true } => KeeperStep.Wait,
 
-            // After a complete copy, only the record decides which of the two continues.
-            { IsTarget: true, State: VmState.Migrated } => isAlone ? KeeperStep.ResumeOnTarget : KeeperStep.Wait,
-            { IsTarget: true } when isAlone => KeeperStep.Abandon,
-            { IsTarget: true } => own.State == VmState.Starting ? KeeperStep.AwaitSource : KeeperStep.ReceiveMemory,
-            { State: VmState.Migrating or VmState.Migrated } when isAlone || wantsOther || own.MigrationFault is not null =>
-                KeeperStep.EndMigration,
-            { State: VmState.Migrating } => KeeperStep.WatchMigration,
-            { State: VmState.Migrated } => KeeperStep.Wait,
+            { IsTarget: true, State: VmState.Migrated } => isAlone ? KeeperStep.ResumeOnTarget : KeeperStep.AwaitHandOver,
+            { IsTarget: true, State: VmState.Starting } => isAlone ? KeeperStep.Abandon : KeeperStep.AwaitSource,
+            { IsTarget: true } => KeeperStep.ReceiveMemory,
+
+            // A cancellation is too late now. Only a restored record lets such a source run, and its disks may reject that.
+            { State: VmState.Migrated } => isAlone ? KeeperStep.EndMigration : KeeperStep.HandOver,
+            { State: VmState.Migrating } =>
+                isAlone || wantsOther || own.MigrationFault is not null ? KeeperStep.EndMigration : KeeperStep.WatchMigration,
 
             { State: VmState.Starting } => KeeperStep.GoLive,
             { State: VmState.Running } =>

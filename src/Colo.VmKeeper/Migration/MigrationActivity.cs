@@ -9,12 +9,15 @@ internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, Memo
     private readonly Convergence convergence = new();
     private readonly Progress copied = new(vm.Stored);
     private volatile MigrationReport progress = new();
+    private bool hasHandedOver;
 
     public Task RunAsync(KeeperStep step, QmpClient monitor, VmOrder order, CancellationToken token) => step switch
     {
         KeeperStep.AwaitSource => AwaitSourceAsync(new(monitor, vm.Directory), order, token),
-        KeeperStep.ReceiveMemory => ReceiveMemoryAsync(new(monitor, vm.Directory), token),
-        KeeperStep.ResumeOnTarget => ResumeOnTargetAsync(monitor, token),
+        KeeperStep.ReceiveMemory => ReceiveMemoryAsync(new(monitor, vm.Directory), order, token),
+        KeeperStep.AwaitHandOver => AwaitHandOverAsync(monitor, token),
+        KeeperStep.ResumeOnTarget => TakeDisksAsync(monitor, token),
+        KeeperStep.HandOver when !hasHandedOver => HandOverAsync(token),
         KeeperStep.BeginMigration => BeginMigrationAsync(new(monitor, vm.Directory), order, token),
         KeeperStep.WatchMigration => WatchMigrationAsync(new(monitor, vm.Directory), order, token),
         KeeperStep.EndMigration => EndMigrationAsync(new(monitor, vm.Directory), token),
@@ -35,23 +38,44 @@ internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, Memo
 
     private async Task AwaitSourceAsync(MigrationCommands migration, VmOrder order, CancellationToken token)
     {
+        await Task.WhenAll(vm.Networks.AttachAsync(token), vm.Disks.WarmUpAsync(token));
         VmEndpoint endpoint = await migration.ListenAsync(vm.Options.Address, order, token);
         memory.Listen(endpoint);
         vm.Stored.Enter(VmState.Listening, change: state => state with { Endpoint = endpoint.ToByteArray() });
     }
 
-    private async Task ReceiveMemoryAsync(MigrationCommands migration, CancellationToken token)
+    private async Task ReceiveMemoryAsync(MigrationCommands migration, VmOrder order, CancellationToken token)
     {
         await memory.TryReceiveAsync(migration.Monitor, token);
         if (await migration.HasArrivedAsync(token))
         {
             vm.Stored.Enter(VmState.Migrated, change: state => state with { Endpoint = null, MigratedAt = DateTimeOffset.UtcNow });
         }
+        else if (order.Goal is VmGoal.Run or VmGoal.ShutDown)
+        {
+            throw new IOException("it was ended before it had started");
+        }
     }
 
-    private async Task ResumeOnTargetAsync(QmpClient monitor, CancellationToken token)
+    /// <summary>The arrival of the memory is not enough, because QEMU resumes a source that has missed the end of the copy.</summary>
+    private async Task AwaitHandOverAsync(QmpClient monitor, CancellationToken token) =>
+        await (await vm.Disks.HaveArrivedAsync(token) ? ResumeAsync(monitor, token) : Task.CompletedTask);
+
+    /// <summary>The record has followed the source's decision, and the source may be gone before it has reached each disk.</summary>
+    private async Task TakeDisksAsync(QmpClient monitor, CancellationToken token)
     {
-        await vm.Disks.HandOverAsync(token);
+        await vm.Disks.HandOverAsync(vm.Options.Token, token);
+        await ResumeAsync(monitor, token);
+    }
+
+    private async Task HandOverAsync(CancellationToken token)
+    {
+        await vm.Disks.HandOverAsync(vm.Own.SecondaryToken, token);
+        hasHandedOver = true;
+    }
+
+    private async Task ResumeAsync(QmpClient monitor, CancellationToken token)
+    {
         await vm.Firmware.AttachFlashAsync(monitor, token);
         string problem = await running.ConnectAndRunAsync(monitor, token);
         Duration pause = new(WaitedSince(vm.Own.MigratedAt));
@@ -81,8 +105,7 @@ internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, Memo
         try
         {
             // Ordinary commands wait while QEMU sends its last pass to a dead node.
-            bool mayComplete = vm.Orders.IsRecent && !order.IsStale;
-            state = await migration.AdvanceAsync(order, mayComplete, vm.Firmware, token).WaitAsync(Progress.CopyTimeout, token);
+            state = await migration.AdvanceAsync(order, vm.Firmware, token).WaitAsync(Progress.CopyTimeout, token);
         }
         catch (TimeoutException e)
         {

@@ -63,18 +63,19 @@ internal sealed class MigrationCommands(QmpClient monitor, VmDirectory directory
     }
 
     /// <summary>On the source. Sends the last pass when QEMU has paused the guest for it.</summary>
-    /// <param name="mayComplete">After the last pass, the guest stays paused until the control plane has changed the record.</param>
     /// <returns>The answer to query-migrate.</returns>
     /// <exception cref="IOException">The copy has failed, or must be cancelled.</exception>
-    public async Task<QmpValue> AdvanceAsync(VmOrder order, bool mayComplete, VmFirmware firmware, CancellationToken token)
+    public async Task<QmpValue> AdvanceAsync(VmOrder order, VmFirmware firmware, CancellationToken token)
     {
         QmpValue state = await copy.QueryAsync(token);
         switch (state["status"].OptionalText)
         {
             case "pre-switchover" when await firmware.HasFlashChangedAsync(monitor, token):
                 throw new IOException($"{VmFirmware.FlashChanged}. Repeat the migration");
+            case "pre-switchover" when order is not { Goal: VmGoal.Migrate, IsTargetSilent: false }:
+                throw new IOException("a keeper was restarting or did not answer at the last pass");
             case "pre-switchover":
-                await (mayComplete ? copy.SendLastPassAsync(token) : throw new IOException("the operator was silent at the last pass"));
+                await copy.SendLastPassAsync(token);
                 break;
             case "active" when order.Goal == VmGoal.Migrate:
                 await LimitAsync(order, state["ram"]["dirty-sync-count"].OptionalNumber ?? 0, token);

@@ -42,6 +42,28 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
 
     public async Task ConnectAsync(CancellationToken token)
     {
+        await (await JoinBridgeAsync(token) ? ResetTrackingAsync(token) : Task.CompletedTask);
+        tap.SetUp();
+    }
+
+    public Task AttachAsync(CancellationToken token) => JoinBridgeAsync(token);
+
+    public async Task RaiseAsync(CancellationToken token)
+    {
+        await ResetTrackingAsync(token);
+        tap.SetUp();
+    }
+
+    public Task DisconnectAsync() => tap.SetDownAsync();
+
+    /// <summary>The guest may have been on this node before. This fails on a node that tracks nothing.</summary>
+    private Task ResetTrackingAsync(CancellationToken token) => network.Bridge is null
+        ? Task.CompletedTask
+        : Task.WhenAny(FileThread.RunAsync(TrackedConnections.AcceptBypassed), Task.Delay(TrackingWait, token));
+
+    /// <returns>True if the tap was no port yet.</returns>
+    private async Task<bool> JoinBridgeAsync(CancellationToken token)
+    {
         if (network.Bridge is null)
         {
             await PrepareAsync(token);
@@ -56,31 +78,22 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
         }
 
         bool isPort = ports.Any(port => NameOf(port) == tap.Name);
-        if (network.Bridge is not null && !isPort)
-        {
-            // The guest may have been on this node before. This fails on a node that tracks nothing.
-            await Task.WhenAny(FileThread.RunAsync(TrackedConnections.AcceptBypassed), Task.Delay(TrackingWait, token));
-        }
 
         // A bridge takes the lowest address and the lowest MTU of its ports. The tap leaves both as they are.
-        string settings = $"address fe{network.Mac![2..]} mtu {MtuFor(bridge, ports)} master {Bridge}";
-        if (BridgePort.FiltersVlans(bridge))
-        {
-            // A new port is in the bridge's default VLAN, so it must be down.
-            await (isPort ? Task.CompletedTask : Tool.IpAsync($"link set dev {tap.Name} down {settings}", token));
-            await vlans.ApplyAsync(token);
-        }
-
+        // A new port is in the bridge's default VLAN, so it must be down.
+        await Tool.IpAsync(
+            $"link set dev {tap.Name} {(isPort ? "" : "down ")}address fe{network.Mac![2..]} mtu {MtuFor(bridge, ports)} master {Bridge}",
+            token);
+        await (BridgePort.FiltersVlans(bridge) ? vlans.ApplyAsync(token) : Task.CompletedTask);
         if (network.TaggedVlans().FirstOrDefault() is > 0 and int first)
         {
             // This reports a kernel that cannot tag the announcements. The next step removes the filter.
             await tap.TagAnnouncementsAsync(first, token);
         }
 
-        await tap.SetUpAsync(settings, token);
+        await tap.RemoveTemporaryFiltersAsync(token);
+        return !isPort;
     }
-
-    public Task DisconnectAsync() => tap.SetDownAsync();
 
     /// <summary>The tap of another VM may still hold the bridge below the MTU of its other ports.</summary>
     private static int MtuFor(JsonNode bridge, JsonNode[] ports)

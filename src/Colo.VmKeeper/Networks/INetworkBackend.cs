@@ -10,5 +10,11 @@ internal interface INetworkBackend
 
     Task ConnectAsync(CancellationToken token);
 
+    /// <summary>Does the slow part of <see cref="ConnectAsync"/> ahead. No frame passes yet.</summary>
+    Task AttachAsync(CancellationToken token) => Task.CompletedTask;
+
+    /// <summary>Does the rest.</summary>
+    Task RaiseAsync(CancellationToken token) => ConnectAsync(token);
+
     Task DisconnectAsync();
 }

@@ -25,7 +25,9 @@ internal sealed class RoutedTap(VmNetworkSpec network, TapDevice tap) : INetwork
         // The cluster may use the guest's subnet too. So the tap claims only two addresses, and answers the guest's ARP for the others.
         Ipv4Interface.Enable(tap.Name, Ipv4Setting.ProxyArp);
         await Tool.IpAsync($"address replace {PodNetwork.Gateway} peer {PodNetwork.GuestAddress} dev {tap.Name}", token);
-        await tap.SetUpAsync($"address {PodNetwork.GatewayMac} mtu {await PodInterface.ReadMtuAsync(token)}", token);
+        await Tool.IpAsync(
+            $"link set dev {tap.Name} address {PodNetwork.GatewayMac} mtu {await PodInterface.ReadMtuAsync(token)} up", token);
+        await tap.RemoveTemporaryFiltersAsync(token);
     }
 
     public Task DisconnectAsync() => tap.SetDownAsync();

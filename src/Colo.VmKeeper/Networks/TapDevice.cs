@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
+using Colo.Linux;
 using Colo.Linux.Devices;
 using Microsoft.Win32.SafeHandles;
 
@@ -45,12 +46,8 @@ internal sealed class TapDevice(string vmUid, long instanceToken, int index, boo
         await monitor.RunAsync("netdev_add", new() { ["type"] = "tap", ["id"] = $"net{index}", ["fd"] = $"net{index}" }, token);
     }
 
-    /// <param name="settings">Arguments of `ip link set`.</param>
-    public async Task SetUpAsync(string settings, CancellationToken token)
-    {
-        await Tool.IpAsync($"link set dev {Name} {settings} up", token);
-        await RemoveTemporaryFiltersAsync(token);
-    }
+    /// <summary>Starts no program, because a paused guest may wait for it.</summary>
+    public void SetUp() => Ipv4Interface.SetUp(Name);
 
     /// <summary>Zero if the tap does not exist. Unlike /sys, this file always shows the network namespace of the process.</summary>
     public long CountPacketsOfGuest() => File.ReadLines("/proc/self/net/dev")

@@ -7,6 +7,7 @@ namespace Colo.VmKeeper;
 internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<CancellationToken, Task<QmpClient>> monitor)
 {
     private Task trunkAnnouncements = Task.CompletedTask;
+    private bool isAttached;
 
     public VmMachine Machine { get; set; } = machine;
 
@@ -41,12 +42,21 @@ internal sealed class VmNetworks(VmMachine machine, KeeperOptions options, Func<
     /// <exception cref="IOException">A network is missing.</exception>
     public Task PrepareAsync(CancellationToken token) => ForEachAsync(backend => backend.PrepareAsync(token));
 
+    /// <summary>On the target of a migration. Shortens the next <see cref="ConnectAsync"/>.</summary>
+    /// <exception cref="IOException">A network is missing.</exception>
+    public async Task AttachAsync(CancellationToken token)
+    {
+        await ForEachAsync(backend => backend.AttachAsync(token));
+        isAttached = true;
+    }
+
     /// <summary>Call this only for a VM without a secondary.</summary>
     /// <exception cref="IOException">A network is missing. The others are connected.</exception>
     public async Task ConnectAsync(CancellationToken token)
     {
         await trunkAnnouncements.WaitAsync(token);
-        await ForEachAsync(backend => backend.ConnectAsync(token));
+        bool isQuick = Interlocked.Exchange(ref isAttached, false) && !HasLostBridge;
+        await ForEachAsync(backend => isQuick ? backend.RaiseAsync(token) : backend.ConnectAsync(token));
     }
 
     public Task DisconnectAsync()

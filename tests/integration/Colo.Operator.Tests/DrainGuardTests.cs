@@ -156,7 +156,7 @@ public sealed class DrainGuardTests(KubeApiServerFixture kube) : ClusterTest(kub
             async () => $"{(await Cluster.Server.SendAsync(HttpMethod.Get, $"/api/v1/namespaces/{Cluster.Namespace}/events")).Body}"
                 .Contains($"until the VM {Cluster.Namespace}/erp has left", StringComparison.Ordinal),
             "the guard says that it waits for the VM");
-        await Eventually.TrueAsync(() => keeper.LastOrder is { Goal: VmGoal.Migrate, IsStale: false }, "the API server accepts the probes");
+        await Eventually.TrueAsync(() => keeper.LastOrder is { Goal: VmGoal.Migrate }, "the VM migrates");
         (await TryPatchAsync($"{vms}/erp", """{"spec": {"running": false}}""")).ShouldBeTrue();
         await GuardIsGoneAsync("a");
         keeper.IsPoweredOff.ShouldBeTrue();

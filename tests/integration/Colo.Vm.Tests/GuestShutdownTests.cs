@@ -23,7 +23,7 @@ public sealed class GuestShutdownTests : IDisposable
     [InlineData(VmState.Protected, false, 3, "PressPowerButton")]
     [InlineData(VmState.Protected, true, 10, "PressPowerButton")]
     [InlineData(VmState.Migrating, false, 3, "EndMigration")]
-    [InlineData(VmState.Migrated, true, 10, "EndMigration")]
+    [InlineData(VmState.Migrating, true, 10, "EndMigration")]
     public void A_primary_acts_on_SIGTERM_after_a_wait(VmState state, bool hasOrders, int seconds, string step)
     {
         Directory.CreateDirectory(directory.TerminationMark);

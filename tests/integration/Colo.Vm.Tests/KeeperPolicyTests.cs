@@ -36,18 +36,19 @@ public sealed class KeeperPolicyTests
         KeeperPolicy.Next(new() { State = state, IsSecondary = true }, VmGoal.Run, 0).ShouldBe(KeeperStep.Abandon);
 
     [Fact]
-    public void After_a_complete_migration_neither_instance_continues_until_the_record_says_so()
+    public void After_a_complete_copy_the_source_hands_over_without_an_order_and_despite_a_cancellation()
     {
         KeeperState source = new() { State = VmState.Migrated, SecondaryToken = Secondary }, target = source with { IsTarget = true };
 
-        KeeperPolicy.Next(source, VmGoal.Unspecified, 0).ShouldBe(KeeperStep.Wait);
-        KeeperPolicy.Next(source, VmGoal.Migrate, Secondary).ShouldBe(KeeperStep.Wait);
-        KeeperPolicy.Next(source, VmGoal.Migrate, Secondary + 1).ShouldBe(KeeperStep.EndMigration);
+        KeeperPolicy.Next(source with { State = VmState.Migrating }, VmGoal.Migrate, 0).ShouldBe(KeeperStep.EndMigration);
+        KeeperPolicy.Next(source, VmGoal.Unspecified, 0).ShouldBe(KeeperStep.HandOver);
+        KeeperPolicy.Next(source, VmGoal.Migrate, 0).ShouldBe(KeeperStep.HandOver);
         KeeperPolicy.Next(source, VmGoal.Run, 0).ShouldBe(KeeperStep.EndMigration);
-        KeeperPolicy.Next(target, VmGoal.Unspecified, 0).ShouldBe(KeeperStep.Wait);
-        KeeperPolicy.Next(target, VmGoal.Receive, 0).ShouldBe(KeeperStep.Wait);
+        KeeperPolicy.Next(target, VmGoal.Unspecified, 0).ShouldBe(KeeperStep.AwaitHandOver);
+        KeeperPolicy.Next(target, VmGoal.Receive, 0).ShouldBe(KeeperStep.AwaitHandOver);
         KeeperPolicy.Next(target, VmGoal.Run, 0).ShouldBe(KeeperStep.ResumeOnTarget);
-        KeeperPolicy.Next(target with { State = VmState.Listening }, VmGoal.Run, 0).ShouldBe(KeeperStep.Abandon);
+        KeeperPolicy.Next(target with { State = VmState.Listening }, VmGoal.Run, 0).ShouldBe(KeeperStep.ReceiveMemory);
+        KeeperPolicy.Next(target with { State = VmState.Starting }, VmGoal.Run, 0).ShouldBe(KeeperStep.Abandon);
     }
 
     [Fact]

@@ -117,6 +117,8 @@ public sealed class MigrationKillTests
                 break;
             case Victim.ControlPlane:
                 await vm.KillControlLoopAsync();
+                await Eventually.TrueAsync(
+                    () => vm.StateOf(source) == VmState.Running || vm.StateOf(target) == VmState.Running, "the guest runs without it");
                 await vm.ApplyAsync("mode: Restart");
                 break;
             default:

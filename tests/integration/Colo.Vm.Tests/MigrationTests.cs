@@ -99,7 +99,7 @@ public sealed class MigrationTests
     }
 
     [Fact, Trait("Run", "rare")]
-    public async Task The_source_continues_if_the_target_freezes_after_the_last_pass()
+    public async Task The_guest_survives_a_keeper_of_the_target_that_freezes_before_the_last_pass()
     {
         await using LocalVmUnderTest vm = await RunningAsync(Slow with { NodeTimeout = "20s" });
         VmInstance source = vm.Primary;
@@ -111,12 +111,32 @@ public sealed class MigrationTests
         vm.Guest = vm.Guest with { Spec = "" };
         await vm.SignalKeeperAsync(target, "STOP");
         await vm.ApplyAsync(Restart, heartbeatTimeout: "8s");
+        await vm.UntilAsync(status => status.Record.Migration?.Target is null, "the source has decided");
+        await (vm.Primary == source ? Task.CompletedTask : vm.SignalKeeperAsync(target, "CONT"));
 
-        await vm.UntilAsync(status => status.Conditions[0].Status == "False" && status.Record.Migration is not null, "the guest is paused");
         await vm.UntilAsync(status => status.Record.LastMigration is not null, "the migration has ended");
-        vm.Status.Record.LastMigration!.Failure.ShouldBe($"the target on {target.Node} does not answer");
-        vm.Primary.ShouldBe(source);
-        await vm.UntilGuestCountsAsync(source);
+        await vm.UntilGuestCountsAsync(vm.Primary);
+        vm.Primary.Token.ShouldBe(vm.Status.Record.LastMigration!.Failure is null ? target.Token : source.Token);
+    }
+
+    [Fact]
+    public async Task A_migration_completes_without_the_control_plane()
+    {
+        await using LocalVmUnderTest vm = await RunningAsync(new() { Spec = "migration: {maxBytesPerSecond: 2000000}" });
+        VmInstance source = vm.Primary;
+        await vm.RequestAsync(VmRequest.Migrate);
+        await vm.UntilAsync(status => status.Record.Migration is not null, "the request is answered");
+        VmInstance target = vm.Status.Record.Migration!.Target!;
+        SpinWait.SpinUntil(() => vm.StateOf(source) != VmState.Running, Eventually.Bound).ShouldBeTrue();
+
+        await vm.KillControlLoopAsync();
+
+        await Eventually.TrueAsync(() => vm.ConsoleOf(target).Length >= 3, "the guest counts on the target");
+        vm.Kill(source, keeper: false);
+        await vm.ApplyAsync(Restart);
+        await vm.UntilAsync(status => status.Record.LastMigration is not null, "the record has followed");
+        vm.Primary.Token.ShouldBe(target.Token);
+        await RequireSameBootAsync(vm);
     }
 
     [Fact, Trait("Run", "rare")]

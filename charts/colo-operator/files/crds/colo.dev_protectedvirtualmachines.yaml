@@ -1113,7 +1113,7 @@ spec:
                         description: Time for which the guest stood still between the two nodes.
                         type: string
                       failure:
-                        description: The reason why the VM has not moved. Absent after a success.
+                        description: The reason why the VM has not moved, or why the migration is being cancelled. Absent after a success.
                         type: string
                   lastMigration:
                     description: The last live migration that has ended.
@@ -1170,7 +1170,7 @@ spec:
                         description: Time for which the guest stood still between the two nodes.
                         type: string
                       failure:
-                        description: The reason why the VM has not moved. Absent after a success.
+                        description: The reason why the VM has not moved, or why the migration is being cancelled. Absent after a success.
                         type: string
                   migrationFailure:
                     description: The failed attempts to migrate off the present node. Absent unless that node is cordoned or excluded.

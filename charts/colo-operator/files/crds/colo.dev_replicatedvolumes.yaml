@@ -257,6 +257,10 @@ spec:
                     maximum: 576460752303423488
                     maxLength: 32
                     pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
+                x-kubernetes-validations:
+                - rule: "!has(self.bytesPerSecond) || (type(self.bytesPerSecond) == int || (type(self.bytesPerSecond) == string && isQuantity(self.bytesPerSecond)) ? (type(self.bytesPerSecond) == int ? quantity('0').add(int(self.bytesPerSecond)) : quantity(self.bytesPerSecond)).compareTo(quantity('1Mi')) >= 0 : true)"
+                  message: must be at least 1Mi
+                  fieldPath: .bytesPerSecond
               resync:
                 description: A resync copies the blocks that the secondary lacks from the primary.
                 type: object
@@ -382,9 +386,6 @@ spec:
             - rule: "!self.failover.replaceAfter.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.failover.replaceAfter) == duration('0') || duration(self.failover.replaceAfter) >= duration('30s')"
               message: must be 0 (never) or at least 30s
               fieldPath: .failover.replaceAfter
-            - rule: "!has(self.bytesPerSecond) || (type(self.bytesPerSecond) == int || (type(self.bytesPerSecond) == string && isQuantity(self.bytesPerSecond)) ? (type(self.bytesPerSecond) == int ? quantity('0').add(int(self.bytesPerSecond)) : quantity(self.bytesPerSecond)).compareTo(quantity('1Mi')) >= 0 : true)"
-              message: must be at least 1Mi
-              fieldPath: .limits.bytesPerSecond
             - rule: "!self.verify.interval.matches(r'^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$') || duration(self.verify.interval) == duration('0') || duration(self.verify.interval) >= duration('1m')"
               message: must be 0 (only on request) or at least 1m
               fieldPath: .verify.interval

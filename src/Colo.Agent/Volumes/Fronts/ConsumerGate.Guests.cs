@@ -17,6 +17,9 @@ internal sealed partial class ConsumerGate
     /// <summary>Enough for a new connection every second for half a year. It leaves 38 bits for the writes of the lineage.</summary>
     private const long TicketsPerOpen = 1L << 24;
 
+    /// <summary>The caller then repeats its request, which may have to reach another primary.</summary>
+    private static readonly TimeSpan ArrivalTimeout = TimeSpan.FromSeconds(1);
+
     private readonly List<GuestAdmission> guests = [];
 
     /// <summary>Each remote link has an export of its own. Together they count as one disk.</summary>
@@ -27,6 +30,7 @@ internal sealed partial class ConsumerGate
 
     /// <summary>The newest tickets that were issued, also those of guests that have not written.</summary>
     private GuestHistory issued;
+    private TaskCompletionSource nextCommit = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private long lastTicketNumber;
     private bool refusesGuests;
     private int isAbandoned;
@@ -151,13 +155,14 @@ internal sealed partial class ConsumerGate
             throw new IOException(refusal);
         }
 
+        await (target.Purpose == GuestPurpose.AwaitHandOver ? AwaitHandOverAsync(target.Ticket.Token, token) : Task.CompletedTask);
         Task<bool> stored;
         lock (guard)
         {
             stored = target.Purpose switch
             {
                 GuestPurpose.DropFollower => DropFollowerLocked(target.Ticket.Token, token),
-                GuestPurpose.HandOver => HandOverLocked(target.Ticket.Token, token),
+                GuestPurpose.HandOver or GuestPurpose.AwaitHandOver => HandOverLocked(target.Ticket.Token, token),
                 _ => StoreRevocationsLocked(),
             };
         }
@@ -191,11 +196,31 @@ internal sealed partial class ConsumerGate
             ? throw new IOException($"the migration to the VM with fencing token {fencingToken} was cancelled")
             : CommitLocked(new() { Token = fencingToken }, token);
 
+    private async Task AwaitHandOverAsync(long fencingToken, CancellationToken token)
+    {
+        Task next;
+        lock (guard)
+        {
+            next = history.Token == fencingToken ? Task.CompletedTask : nextCommit.Task;
+        }
+
+        await next.WaitAsync(ArrivalTimeout, time, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        lock (guard)
+        {
+            if (history.Token != fencingToken)
+            {
+                throw new IOException($"the disk was not handed over to the VM with fencing token {fencingToken}");
+            }
+        }
+    }
+
     /// <summary>A VM continues after this answer, so the next primary must know the change too.</summary>
     private Task<bool> CommitLocked(GuestHistory change, CancellationToken token)
     {
         GuestHistory next = history = history.With(change);
         EvictSupersededLocked();
+        nextCommit.SetResult();
+        nextCommit = new(TaskCreationOptions.RunContinuationsAsynchronously);
         return Task.Run(() => primary.Replica.CommitGuestsAsync(next, token), CancellationToken.None);
     }
 

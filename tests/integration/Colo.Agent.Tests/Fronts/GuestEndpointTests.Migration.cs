@@ -27,6 +27,22 @@ public sealed partial class GuestEndpointTests
         (await reconnected.FillAsync(0x22)).ShouldBe(BlockStatus.Ok);
     }
 
+    [Theory, InlineData("a", "b"), InlineData("b", "a")]
+    public async Task A_target_arrives_only_after_the_source_has_handed_over(string primary, string secondary)
+    {
+        string uid = await nodes.CreateAsync(primary, secondary);
+        await using NbdClientDevice source = await OpenAsync("a", uid, "@1");
+        await using NbdClientDevice target = await OpenAsync("b", uid, "/incoming@2");
+        (await Should.ThrowAsync<NbdClientException>(() => OpenAsync("b", uid, "/arrival@2"))).Message.ShouldContain("not handed over");
+        (await source.FillAsync(0x11)).ShouldBe(BlockStatus.Ok);
+
+        await (await OpenAsync("a", uid, "/handover@2")).DisposeAsync();
+        await (await OpenAsync("b", uid, "/arrival@2")).DisposeAsync();
+
+        (await source.FillAsync(0xaa)).ShouldBe(BlockStatus.IoError);
+        await target.ShouldHoldAsync(0x11);
+    }
+
     [Fact]
     public async Task A_dropped_target_gets_no_handover_from_the_next_primary_either()
     {

@@ -66,7 +66,7 @@ internal sealed class FakeKeeper : IAsyncDisposable
         {
             VmGoal.Run => VmState.Running,
             VmGoal.Protect => VmState.Protected,
-            VmGoal.Migrate => VmState.Migrating,
+            VmGoal.Migrate => order.Secondary.Token == 0 ? VmState.Running : VmState.Migrating,
             VmGoal.Follow => HasPrimary ? VmState.Following : VmState.Listening,
             VmGoal.ShutDown when !IgnoresShutdown => VmState.PoweredOff,
             _ => state,
@@ -78,6 +78,7 @@ internal sealed class FakeKeeper : IAsyncDisposable
         {
             Version = (long)state + 1 + plugId,
             PlugId = plugId,
+            Revision = order.Revision,
             State = state,
             Qemu = "fake",
             SecondaryToken = SecondaryToken,

@@ -71,7 +71,7 @@ internal sealed partial class FrontUsers
         bool isCancelled = dice.Chance(0.3);
         Func<Task<bool>> drop = () => RetryAsync(watcher, source, world.Mutant.DropsTargets ? "/drop" : "", target.Token);
         Func<Task<bool>> handOver = () => RetryAsync(watcher, target, "/handover", target.Token);
-        if (!await (isCancelled ? drop() : handOver()))
+        if (!await (isCancelled ? drop() : dice.Chance(0.3) ? handOver() : HandOverBySourceAsync(watcher, source, target)))
         {
             // The keeper gives up, and the VM boots again.
             source.Connection = null;
@@ -93,6 +93,20 @@ internal sealed partial class FrontUsers
         {
             world.Violated(new(OneInstance, $"the disk rejects {target.User} after its handover"));
         }
+    }
+
+    /// <summary>The target waits first. It continues even if the source never gets its answer.</summary>
+    private async Task<bool> HandOverBySourceAsync(SimProcess watcher, Place source, Place target)
+    {
+        Task<bool> arrival = RetryAsync(watcher, target, "/arrival", target.Token);
+        await watcher.Time.DelayAsync(dice.Between(TimeSpan.Zero, Step));
+        if (arrival is { IsCompleted: true, Result: true })
+        {
+            world.Violated(new(OneInstance, $"the target with token {target.Token} has arrived before its source has decided"));
+        }
+
+        await RetryAsync(watcher, source, "/handover", target.Token);
+        return await arrival;
     }
 
     private async Task ResumeOnTargetAsync(SimProcess watcher, Place source, Place target)

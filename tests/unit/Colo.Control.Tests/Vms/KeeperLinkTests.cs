@@ -1,7 +1,6 @@
 using Colo.Contracts;
 using Colo.Testing;
 using Grpc.Core;
-using Microsoft.Extensions.Time.Testing;
 
 namespace Colo.Control.Tests;
 
@@ -24,33 +23,7 @@ public sealed class KeeperLinkTests
     }
 
     [Fact]
-    public async Task An_order_to_migrate_is_stale_while_no_reconcile_repeats_it()
-    {
-        (FakeTimeProvider time, Keeper keeper, VmOrder order) = (new(), new(), new() { Goal = VmGoal.Migrate });
-        KeeperLink link = new(keeper, "a", order, time, () => { });
-        await Eventually.TrueAsync(() => keeper.Last is { IsStale: false }, "the order has arrived");
-
-        await Eventually.TrueAsync(() => Tick() && keeper.Last!.IsStale, "it is stale");
-
-        await Eventually.TrueAsync(() => Repeat() && Tick() && !keeper.Last!.IsStale, "it is current again");
-        Task ended = link.DisposeAsync().AsTask();
-        await Eventually.TrueAsync(() => Tick() && ended.IsCompleted, "the link has ended");
-
-        bool Tick()
-        {
-            time.Advance(TimeSpan.FromMilliseconds(500));
-            return true;
-        }
-
-        bool Repeat()
-        {
-            link.Send(order);
-            return true;
-        }
-    }
-
-    [Fact]
-    public async Task An_order_to_migrate_is_stale_as_soon_as_no_record_could_be_stored()
+    public async Task The_source_of_a_migration_learns_that_its_target_is_silent()
     {
         (Keeper keeper, Host host) = (new(), new());
         VmInstance source = new() { Node = "a", Token = 1, CreationTime = DateTimeOffset.UtcNow };
@@ -67,31 +40,23 @@ public sealed class KeeperLinkTests
             Status = new() { Record = record },
         };
         await using VmReconciler reconciler = new(keeper, TimeProvider.System, () => { });
-        await ReconcilesUntilAsync(isStale: false);
+        await ReconcilesUntilAsync(isSilent: false);
+        await ReconcilesUntilAsync(isSilent: true);
+        await ReconcilesUntilAsync(isSilent: false);
 
-        host.IsAway = true;
-        await ReconcilesUntilAsync(isStale: true);
-
-        host.IsAway = false;
-        await ReconcilesUntilAsync(isStale: false);
-
-        Task ReconcilesUntilAsync(bool isStale) => Eventually.TrueAsync(
+        Task ReconcilesUntilAsync(bool isSilent) => Eventually.TrueAsync(
             async () =>
             {
-                Task reconcile = reconciler.ReconcileAsync(vm, request: null, host, TestContext.Current.CancellationToken);
-                await (host.IsAway ? Should.ThrowAsync<IOException>(reconcile) : reconcile);
-                return keeper.Last is { Goal: VmGoal.Migrate } order && order.IsStale == isStale;
+                keeper.IsTargetAway = isSilent;
+                await reconciler.ReconcileAsync(vm, request: null, host, TestContext.Current.CancellationToken);
+                return keeper.Last is { Goal: VmGoal.Migrate } order && order.IsTargetSilent == isSilent;
             },
-            $"the order's staleness is {isStale}");
+            $"the target's silence is {isSilent}");
     }
 
     private sealed class Host : IVmHost
     {
-        public bool IsAway { get; set; }
-
         public string Image => "";
-
-        public Task ProbeStoreAsync(CancellationToken token) => IsAway ? Task.FromException(new IOException()) : Task.CompletedTask;
 
         public ReplicatedVolume FindVolume(string name) => new()
         {
@@ -123,12 +88,16 @@ public sealed class KeeperLinkTests
     {
         public VmOrder? Last { get; private set; }
 
+        public bool IsTargetAway { get; set; }
+
         public bool AnnouncesChanges => true;
 
         public override AsyncUnaryCall<VmReport> SyncVmAsync(VmOrder request, CallOptions options)
         {
             Last = request.Goal == VmGoal.Migrate ? request : Last;
-            return new(Task.FromResult(new VmReport()), Task.FromResult(new Metadata()), () => default, () => [], () => { });
+            return IsTargetAway && request.Goal == VmGoal.Receive
+                ? throw new RpcException(new(StatusCode.NotFound, "no keeper"))
+                : new(Task.FromResult(new VmReport()), Task.FromResult(new Metadata()), () => default, () => [], () => { });
         }
 
         public Contracts.Agent.AgentClient Client(string node) => this;

@@ -60,12 +60,11 @@ public sealed class VmMigrationPlannerTests
     }
 
     [Fact]
-    public void The_target_becomes_the_primary_only_if_both_report_the_end_of_this_copy()
+    public void The_target_becomes_the_primary_only_if_the_source_has_handed_over()
     {
         VmPlanner.Plan(Copied with { Primary = Reports(VmState.Migrating) }).Next.ShouldBeNull();
         VmPlanner.Plan(Copied with { Primary = Reports(VmState.Migrated, partner: Target - 1) }).Next.ShouldBeNull();
-        VmPlanner.Plan(Copied with { Secondary = Reports(VmState.Listening) }).Next.ShouldBeNull();
-        Next(Copied with { Primary = Reports(VmState.Running) }).Primary!.Token.ShouldBe(1);
+        Next(Copied with { Primary = Reports(VmState.Running), Secondary = Reports(VmState.Running) }).Primary!.Token.ShouldBe(1);
         VmPlanner.PrimaryGoal(Copied).ShouldBe(VmGoal.Migrate);
 
         VmRecord swapped = Next(Copied);
@@ -87,25 +86,27 @@ public sealed class VmMigrationPlannerTests
 
     [Theory]
     [InlineData("ended", "the target on b has ended"), InlineData("silent", "does not answer"), InlineData("evicted", "is being deleted")]
-    [InlineData("unconfirmed", "has not confirmed"), InlineData("accelerator", "different accelerators"), InlineData("slow", "too slow")]
+    [InlineData("accelerator", "different accelerators"), InlineData("slow", "too slow")]
     [InlineData("moved", "root has left b"), InlineData("frozen", "does not answer its keeper")]
-    public void A_fault_drops_the_target_and_the_source_continues(string fault, string reason)
+    public void A_fault_drops_the_target_as_soon_as_the_source_has_given_up(string fault, string reason)
     {
         ObservedInstance target = Reports(VmState.Listening);
         VmInput input = fault switch
         {
-            "ended" => Copied with { Secondary = Reports(VmState.Failed) },
-            "silent" => Copied with { Secondary = Copied.Secondary with { SilentFor = TimeSpan.FromSeconds(3) } },
-            "evicted" => Copied with { Secondary = Copied.Secondary with { Hosted = new(Target, HostedState.Terminating) } },
-            "moved" => Copied with { Disks = [Disk("a", "c")] },
+            "ended" => Copying with { Secondary = Reports(VmState.Failed) },
+            "silent" => Copying with { Secondary = Copying.Secondary with { SilentFor = TimeSpan.FromSeconds(3) } },
+            "evicted" => Copying with { Secondary = Copying.Secondary with { Hosted = new(Target, HostedState.Terminating) } },
+            "moved" => Copying with { Disks = [Disk("a", "c")] },
             "frozen" => Copying with { Now = Now.AddMinutes(8) },
-            "unconfirmed" => Copying with { Primary = Reports(VmState.Migrated, migration: new() { Waiting = Milliseconds(4000) }) },
             "accelerator" => Copying with { Secondary = target with { Report = new(target.Report) { Qemu = "11 with tcg" } } },
             _ => Copying with { Primary = Reports(VmState.Migrating, migration: new() { Fault = "too slow" }) },
         };
 
-        VmRecord next = Next(input);
+        input = input with { Record = Next(input) };
+        (VmPlanner.Plan(input).Next, VmPlanner.PrimaryGoal(input)).ShouldBe((null, VmGoal.Migrate));
+        VmRecord next = Next(input with { Primary = Reports(VmState.Running) });
 
+        Next(input with { Primary = Reports(VmState.Migrated) }).Primary!.Token.ShouldBe(Target, "it may be too late to give up");
         next.LastMigration!.Failure.ShouldNotBeNull().ShouldContain(reason);
         (next.Primary!.Token, next.Partner, next.MigrationFailure!.Count).ShouldBe((1, null, 1));
         VmPlanner.PrimaryGoal(input with { Record = next }).ShouldBe(VmGoal.Run);
@@ -128,14 +129,24 @@ public sealed class VmMigrationPlannerTests
     }
 
     [Fact]
-    public void A_restored_record_never_resumes_its_target()
+    public void A_target_that_runs_survives_the_end_of_its_source()
     {
-        ObservedInstance source = Reports(VmState.Migrated);
-        source.Report!.Revision = 5;
+        VmInput orphaned = Copying with { Primary = new() };
 
-        VmRecord next = Next(Copied with { Primary = source });
+        VmPlanner.Plan(orphaned with { Secondary = Copying.Secondary with { Report = null } }).Next.ShouldBeNull();
+        Next(orphaned with { Secondary = Reports(VmState.Running) }).Primary!.Token.ShouldBe(Target);
+    }
 
-        (next.Primary!.Token, next.Partner).ShouldBe((1, null));
+    [Fact]
+    public void A_source_that_has_not_begun_gives_up_by_accepting_the_order()
+    {
+        VmInput input = Copying with { Primary = Reports(VmState.Running, partner: 0), Secondary = Reports(VmState.Failed) };
+        input = input with { Record = Next(input) };
+        VmPlanner.Plan(input).Next.ShouldBeNull();
+
+        input.Primary.Report!.Revision = input.Record.Revision;
+
+        Next(input).Migration.ShouldBeNull();
     }
 
     [Theory]
@@ -208,7 +219,7 @@ public sealed class VmMigrationPlannerTests
         VmInput cancel = Copying with { Request = new(VmRequest.CancelMigration, Now) };
 
         Next(cancel).LastRequest!.Message.ShouldContain("a is cordoned");
-        Next(cancel with { AcceptsVms = _ => true }).LastMigration!.Failure.ShouldBe("it was cancelled");
+        Next(cancel with { AcceptsVms = _ => true }).Migration!.Failure.ShouldBe("it was cancelled");
     }
 
     [Theory]
