@@ -20,7 +20,7 @@ readonly core web installed=${core%/shared/*} runtime=artifacts/runtime bin=bin/
 # The assemblies that the programs load. One that is missing here still works, but starts slower. The first of each name counts.
 list_assemblies() {
   # KubernetesClient takes minutes to compile, and the programs use little of it.
-  printf '%s\n' src/Colo.{Agent,Operator}/"$bin"/!(KubernetesClient).dll src/Colo.Cli/"$bin"/!(KubernetesClient|Microsoft.*).dll \
+  printf '%s\n' src/Colo.{Agent,Operator,VmKeeper}/"$bin"/!(KubernetesClient).dll src/Colo.Cli/"$bin"/!(KubernetesClient|Microsoft.*).dll \
     "$core"/System.{Private.{CoreLib,Uri},Collections{,.Concurrent},ComponentModel,Console,Formats.Asn1}.dll \
     "$core"/System.Diagnostics.{DiagnosticSource,Process}.dll \
     "$core"/System.{IO.Pipelines,Linq,Memory,Net.{Http,NameResolution,Primitives,Security,Sockets},Runtime{,.InteropServices}}.dll \

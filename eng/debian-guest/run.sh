@@ -368,6 +368,8 @@ case ${1:-} in
     eng/deps.sh guest
     eng/debian-guest/make.sh >/dev/null
     COLO_QEMU=$(eng/qemu.sh)
+    # The images are precompiled too. A keeper lives too briefly to make up for that.
+    eng/precompile.sh && export DOTNET_ROOT=$PWD/artifacts/runtime
     work=$(mktemp -d "${TMPDIR:-/var/tmp}/colo-vm.XXXX")
     echo $$ >"$work/pid"
     # All processes of the run end with the first one of their PID namespace.

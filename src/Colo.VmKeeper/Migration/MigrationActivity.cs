@@ -6,6 +6,8 @@ namespace Colo.VmKeeper;
 /// <summary>The steps of a live migration. None of them resumes a guest before its disks reject the other instance.</summary>
 internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, MemoryChannel memory, GuestClock clock)
 {
+    private static readonly TimeSpan ResumeGrace = TimeSpan.FromMilliseconds(100);
+
     private readonly Convergence convergence = new();
     private readonly Progress copied = new(vm.Stored);
     private volatile MigrationReport progress = new();
@@ -58,8 +60,13 @@ internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, Memo
     }
 
     /// <summary>The arrival of the memory is not enough, because QEMU resumes a source that has missed the end of the copy.</summary>
-    private async Task AwaitHandOverAsync(QmpClient monitor, CancellationToken token) =>
-        await (await vm.Disks.HaveArrivedAsync(token) ? ResumeAsync(monitor, token) : Task.CompletedTask);
+    private async Task AwaitHandOverAsync(QmpClient monitor, CancellationToken token)
+    {
+        // The order that follows the handover would interrupt this step, and repeating it would prolong the pause.
+        using CancellationTokenSource grace = new();
+        await using CancellationTokenRegistration delayed = token.Register(() => grace.CancelAfter(ResumeGrace));
+        await (await vm.Disks.HaveArrivedAsync(grace.Token) ? ResumeAsync(monitor, grace.Token) : Task.CompletedTask);
+    }
 
     /// <summary>The record has followed the source's decision, and the source may be gone before it has reached each disk.</summary>
     private async Task TakeDisksAsync(QmpClient monitor, CancellationToken token)

@@ -42,16 +42,20 @@ internal sealed class BridgedTap(VmNetworkSpec network, int index, TapDevice tap
 
     public async Task ConnectAsync(CancellationToken token)
     {
-        await (await JoinBridgeAsync(token) ? ResetTrackingAsync(token) : Task.CompletedTask);
+        await AttachAsync(token);
         tap.SetUp();
     }
 
-    public Task AttachAsync(CancellationToken token) => JoinBridgeAsync(token);
+    public async Task AttachAsync(CancellationToken token) =>
+        await (await JoinBridgeAsync(token) ? ResetTrackingAsync(token) : Task.CompletedTask);
 
-    public async Task RaiseAsync(CancellationToken token)
+    public Task RaiseAsync(CancellationToken token)
     {
-        await ResetTrackingAsync(token);
         tap.SetUp();
+
+        // Few entries are new since the attach, so the guest does not wait for them.
+        _ = ResetTrackingAsync(CancellationToken.None);
+        return Task.CompletedTask;
     }
 
     public Task DisconnectAsync() => tap.SetDownAsync();
