@@ -80,6 +80,8 @@ part_migrate() {
   step "The same with bare QEMU"
   local_ vm stop >/dev/null
   cp --sparse=always "$(find "$work/state" -name disk.raw | head -n 1)" "$work/bare"
+  # QEMU opens its disk again at the end of a migration, as its own user.
+  chmod 666 "$work/bare/disk.raw"
   start_bare 0
   wait_for_services
   gaps_of "bare QEMU" migrate_bare

@@ -20,7 +20,7 @@ internal static class MigrationStatus
 
     /// <summary>The condition Migratable.</summary>
     public static (bool Holds, VmReason Reason) AbilityOf(VmInput input) =>
-        input.Record.Migration is { } migration ? (true, new(VmStatusReason.Migrating, $"It migrates to {migration.Node}"))
+        input.Record.Migration is { } migration ? (true, new(VmStatusReason.Migrating, Describe(input, migration)))
         : VmPlanner.ObstacleToMigration(input) is { } obstacle
             ? (false, obstacle with { Message = $"It cannot migrate: {obstacle.Message}" })
         : (true, new(
@@ -31,7 +31,7 @@ internal static class MigrationStatus
     /// <summary>A sentence to append to the status, or nothing.</summary>
     public static string Note(VmInput input) =>
         input.Record.Migration is { } migration
-            ? $". It migrates to {migration.Node}, because {migration.Reason}"
+            ? $". {Describe(input, migration)}" + (migration.Failure is null ? $", because {migration.Reason}" : "")
                 + (input.Secondary.Hosted?.Message is [_, ..] wait ? $". Meanwhile, {wait}" : "")
         : VmPlanner.ReasonToLeave(input) is not { } reason || input.Record is not { ShutdownTime: null, Failover: null } ? ""
         : VmPlanner.HoldsNode(input) ? $". It must migrate, because {reason}. {Hindrance(input)}"
@@ -42,10 +42,14 @@ internal static class MigrationStatus
     public static string? WaitOfDrain(VmInput input) =>
         !VmPlanner.HoldsNode(input) || VmPlanner.ReasonToLeave(input) is null ? null
         : input.Record.Migration is { } migration
-            ? $"It migrates to {migration.Node}" + (ProgressOf(input) is { } progress ? $": {progress.Describe()}" : "")
+            ? Describe(input, migration) + (ProgressOf(input) is { } progress ? $": {progress.Describe()}" : "")
         : Hindrance(input) + (input.BlocksDrains
             ? ". To let it reboot instead, set spec.migration.fallback to Reboot"
             : $". If no migration begins within {new Duration(VmPlanner.MigrationWait)}, the VM reboots");
+
+    private static string Describe(VmInput input, VmMigration migration) => migration.Failure is { } failure
+        ? $"Its migration to {migration.Node} ends, because {failure}. That waits for its keeper on {input.Record.Primary?.Node}"
+        : $"It migrates to {migration.Node}";
 
     private static string Hindrance(VmInput input) =>
         VmPlanner.ObstacleToMigration(input) is { } obstacle ? $"It cannot migrate now: {obstacle.Message}"

@@ -78,12 +78,17 @@ public static partial class VmPlanner
             ? endpoint
             : new();
 
-    /// <summary>A source never leaves the state Migrated, and a target runs only with the disks.</summary>
-    internal static bool HasHandedOver(VmInput input, VmInstance target) => SourceReportOn(input, target)?.State switch
+    /// <summary>A target runs only with the disks. Its report alone must not end a source that answers.</summary>
+    internal static bool HasHandedOver(VmInput input, VmInstance target) => SourceReportOn(input, target) switch
     {
-        VmState.Migrated => true,
-        VmState.Running => false,
-        _ => input.Secondary.State == VmState.Running,
+        { Migration.HasDecided: true } => true,
+        { State: VmState.Running } => false,
+
+        // A keeper of 0.1.0 leaves the decision to the record, and obeys a cancellation even now.
+        { State: VmState.Migrated } =>
+            input is { Record.Migration.Failure: null, Secondary: { Answers: true, State: VmState.Migrated or VmState.Running } },
+        _ => input.Secondary.State == VmState.Running
+            && (!input.Primary.Answers || EndOf(input.Record.Primary!, input.Primary, input.Now) is not null),
     };
 
     /// <summary>Until then, the source may still hand the guest over, and dropping the target would kill it.</summary>

@@ -253,7 +253,8 @@ public static partial class VmPlanner
         // If they had left the node before it fell silent, the VM waits as long as they would for a restart.
         bool isNodeLost = input.Primary.AgentSilentFor >= input.Spec.Protection.HeartbeatTimeout
             && (!input.WantsToRun || !input.Disks.Any(disk => disk.Primary == primary.Node))
-            && (!input.Primary.HadRemoteDisks || input.Primary.AgentSilentFor >= Failover.RestartTimeout);
+            && (!(input.Primary.HadRemoteDisks || record.Migration is { Target: null })
+                || input.Primary.AgentSilentFor >= Failover.RestartTimeout);
         if (end is null && !isNodeLost)
         {
             return null;

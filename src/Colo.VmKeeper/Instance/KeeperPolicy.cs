@@ -22,6 +22,9 @@ internal sealed record KeeperState
     /// <summary>The reason why the migration to that target has failed.</summary>
     public string? MigrationFault { get; init; }
 
+    /// <summary>This source has completed a copy, and never resumes the guest unless its disks drop the target.</summary>
+    public bool HandsOver { get; init; }
+
     /// <summary>The time at which the copy of a migration became complete.</summary>
     public DateTimeOffset? MigratedAt { get; init; }
 

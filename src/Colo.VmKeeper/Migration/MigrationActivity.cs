@@ -28,8 +28,9 @@ internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, Memo
 
     public MigrationReport Describe(KeeperState own) => own switch
     {
-        { State: VmState.Migrated } => new(progress)
+        { State: VmState.Migrated } or { HandsOver: true } => new(progress)
         {
+            HasDecided = own.HandsOver,
             LastPass = Wire.Duration.FromTimeSpan(own.MigrationPause?.Value ?? TimeSpan.Zero),
             Waiting = Wire.Duration.FromTimeSpan(WaitedSince(own.MigratedAt)),
         },
@@ -123,7 +124,9 @@ internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, Memo
         if (state["status"].OptionalText == "completed")
         {
             Duration lastPass = new(MigrationCommands.TimeIn(state, "downtime"));
-            vm.Stored.Enter(VmState.Migrated, change: next => next with { MigratedAt = DateTimeOffset.UtcNow, MigrationPause = lastPass });
+            vm.Stored.Enter(
+                VmState.Migrated,
+                change: next => next with { HandsOver = true, MigratedAt = DateTimeOffset.UtcNow, MigrationPause = lastPass });
             return;
         }
 
@@ -152,7 +155,7 @@ internal sealed class MigrationActivity(KeptVm vm, RunningActivity running, Memo
             await vm.Disks.DropTargetAsync(vm.Own.SecondaryToken, token);
         }
 
-        vm.Stored.Enter(VmState.Running);
+        vm.Stored.Enter(VmState.Running, change: state => state with { HandsOver = false });
     }
 
     private string DescribeTimeout(TimeSpan limit) => $"the memory was not copied within {new Duration(limit)}. {DescribeRate()}. "

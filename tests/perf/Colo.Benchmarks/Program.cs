@@ -13,6 +13,7 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
     BuildComparison.Create(),
     ThreeCopies.Create(),
     Neighbours.Create(),
+    Growth.Create(),
 };
 BenchCommand.AddTo(root);
 

@@ -106,7 +106,7 @@ public sealed class VmMigrationPlannerTests
         (VmPlanner.Plan(input).Next, VmPlanner.PrimaryGoal(input)).ShouldBe((null, VmGoal.Migrate));
         VmRecord next = Next(input with { Primary = Reports(VmState.Running) });
 
-        Next(input with { Primary = Reports(VmState.Migrated) }).Primary!.Token.ShouldBe(Target, "it may be too late to give up");
+        Next(input with { Primary = Decided(VmState.Migrated) }).Primary!.Token.ShouldBe(Target, "it may be too late to give up");
         next.LastMigration!.Failure.ShouldNotBeNull().ShouldContain(reason);
         (next.Primary!.Token, next.Partner, next.MigrationFailure!.Count).ShouldBe((1, null, 1));
         VmPlanner.PrimaryGoal(input with { Record = next }).ShouldBe(VmGoal.Run);
@@ -135,6 +135,26 @@ public sealed class VmMigrationPlannerTests
 
         VmPlanner.Plan(orphaned with { Secondary = Copying.Secondary with { Report = null } }).Next.ShouldBeNull();
         Next(orphaned with { Secondary = Reports(VmState.Running) }).Primary!.Token.ShouldBe(Target);
+    }
+
+    [Fact]
+    public void A_decision_outlasts_the_source_and_a_restart_of_the_agent_of_the_target()
+    {
+        ObservedInstance silent = Copying.Secondary with { SilentFor = TimeSpan.FromSeconds(5), AgentSilentFor = TimeSpan.FromSeconds(5) };
+
+        VmRecord followed = Next(Copying with { Primary = Decided(VmState.Failed), Secondary = silent });
+
+        followed.Primary!.Token.ShouldBe(Target);
+        VmPlanner.Plan(Copying with { Record = followed, Primary = silent, Secondary = new() }).Next.ShouldBeNull();
+    }
+
+    [Fact]
+    public void Neither_a_target_alone_nor_a_source_that_obeys_a_cancellation_ends_the_source()
+    {
+        VmRecord cancelled = Copied.Record with { Migration = Copied.Record.Migration! with { Failure = "it was cancelled" } };
+
+        VmPlanner.Plan(Copying with { Secondary = Reports(VmState.Running) }).Next.ShouldBeNull();
+        VmPlanner.Plan(Copied with { Record = cancelled }).Next.ShouldBeNull();
     }
 
     [Fact]
@@ -253,6 +273,8 @@ public sealed class VmMigrationPlannerTests
 
     private static VmInstance Instance(string node, long token) =>
         new() { Node = node, Token = token, Stage = InstanceStage.Started, CreationTime = Now };
+
+    private static ObservedInstance Decided(VmState state) => Reports(state, migration: new() { HasDecided = true });
 
     private static Wire.Duration Milliseconds(int count) => Wire.Duration.FromTimeSpan(TimeSpan.FromMilliseconds(count));
 
