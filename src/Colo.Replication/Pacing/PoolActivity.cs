@@ -8,5 +8,12 @@ public sealed class PoolActivity
     /// <summary>Only a change has a meaning, because concurrent requests may count as one.</summary>
     internal long Requests => Volatile.Read(ref requests);
 
-    internal void NoteRequest() => Volatile.Write(ref requests, requests + 1);
+    /// <summary>A request for a whole chunk does not count. Otherwise a restore would yield to its own writes.</summary>
+    internal void NoteRequest(int bytes)
+    {
+        if (bytes < PrimaryReplicaOptions.DefaultResyncChunkBytes)
+        {
+            Volatile.Write(ref requests, requests + 1);
+        }
+    }
 }

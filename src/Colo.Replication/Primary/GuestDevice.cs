@@ -12,10 +12,10 @@ internal sealed class GuestDevice(PrimaryReplica replica, PrimaryState serve) : 
     public DeviceCapabilities Capabilities => replica.Capabilities;
 
     public ValueTask<BlockStatus> ReadAsync(long offsetBytes, Memory<byte> destination) =>
-        Used().ReadAsync(this, offsetBytes, destination);
+        Used(destination.Length).ReadAsync(this, offsetBytes, destination);
 
     public ValueTask<BlockStatus> WriteAsync(long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags = RequestFlags.None) =>
-        Used().WriteAsync(this, offsetBytes, source, flags);
+        Used(source.Length).WriteAsync(this, offsetBytes, source, flags);
 
     public ValueTask<BlockStatus> WriteZeroesAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         replica.WriteZeroesAsync(this, range, flags);
@@ -23,16 +23,16 @@ internal sealed class GuestDevice(PrimaryReplica replica, PrimaryState serve) : 
     public ValueTask<BlockStatus> DiscardAsync(BlockRange range, RequestFlags flags = RequestFlags.None) =>
         replica.DiscardAsync(this, range, flags);
 
-    public ValueTask<BlockStatus> FlushAsync() => Used().FlushAsync(this);
+    public ValueTask<BlockStatus> FlushAsync() => Used(bytes: 0).FlushAsync(this);
 
     public ValueTask<BlockStatus> GetExtentsAsync(BlockRange range, IList<BlockExtent> extents, int maxExtents = int.MaxValue) =>
         replica.GetExtentsAsync(this, range, extents, maxExtents);
 
     public ValueTask DisposeAsync() => ValueTask.CompletedTask;
 
-    private PrimaryReplica Used()
+    private PrimaryReplica Used(int bytes)
     {
-        (IsOwn ? null : replica.Pool)?.NoteRequest();
+        (IsOwn ? null : replica.Pool)?.NoteRequest(bytes);
         return replica;
     }
 }

@@ -32,7 +32,7 @@ public sealed partial class SecondaryReplica
     /// <summary>A resync's chunks are answered late while guests use the pool. Only the size tells them from a guest's writes.</summary>
     internal ValueTask<BlockStatus> WriteAsync(ReplicationTarget target, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
-        (isResyncTarget ? null : Pool)?.NoteRequest();
+        (isResyncTarget ? null : Pool)?.NoteRequest(source.Length);
         long began = isResyncTarget && source.Length == PrimaryReplicaOptions.DefaultResyncChunkBytes ? time.GetTimestamp() : 0;
         ValueTask<BlockStatus> write = WriteAtOnceAsync(target, offsetBytes, source, flags);
         return began == 0 ? write : throttle.YieldAfterAsync(write, began, closing.Token);

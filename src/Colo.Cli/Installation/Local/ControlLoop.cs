@@ -11,6 +11,8 @@ namespace Colo.Cli.Installation.Local;
 /// </summary>
 public sealed class ControlLoop : IDisposable
 {
+    private const double VolumesAtFullRate = 10;
+
     private static readonly TimeSpan AgentCheck = TimeSpan.FromSeconds(1);
 
     private readonly LocalLayout layout;
@@ -66,6 +68,7 @@ public sealed class ControlLoop : IDisposable
         {
             VolumeLoop loop = new(layout, volume, polled, intent => Save(volume.Name, v => v with { Intent = intent }), time, log)
             {
+                Slowdown = Math.Max(state.Volumes.Count / VolumesAtFullRate, 1),
                 Source = state.SourceOf(volume.Manifest),
                 Vm = state.Vms.Select(vm => vm.Manifest)
                     .FirstOrDefault(vm => vm.VolumeNames().Contains(volume.Name, StringComparer.Ordinal))?.Metadata.Name,

@@ -52,6 +52,9 @@ public sealed class VolumeLoop
     /// <summary>Stores <see cref="LocalVolume.Holders"/>.</summary>
     public required Action<IReadOnlyList<string>> SaveHolders { get; init; }
 
+    /// <summary>The factor of the pauses while nothing happens. It keeps the polls of many volumes from filling a core.</summary>
+    public double Slowdown { get; init; } = 1;
+
     public VolumeEvents Events { get; }
 
     public ReplicatedVolume Latest { get; private set; }
@@ -72,7 +75,7 @@ public sealed class VolumeLoop
 
             if (!worked)
             {
-                await wake.WaitAsync(Pause, token);
+                await wake.WaitAsync(PauseNow(), token);
             }
         }
     }
@@ -129,6 +132,8 @@ public sealed class VolumeLoop
         {
             volume = volume with { Manifest = change(volume.Manifest) };
         }
+
+        wake.Release();
     }
 
     /// <summary>Observes, plans and executes like the operator's VolumeWorker. A local volume has no finalizers.</summary>
@@ -167,6 +172,15 @@ public sealed class VolumeLoop
         Publish(outcome.Status, outcome.Seen, outcome.Events);
         Settle(request.Intent, outcome.Settled);
         return outcome;
+    }
+
+    /// <summary>A longer pause delays no failover, because a node's silence counts from the first failed poll for any volume.</summary>
+    private TimeSpan PauseNow()
+    {
+        ReplicatedVolumeSpec spec = Latest.Spec;
+        bool rests = Latest.Status is { Phase: VolumePhase.Protected } && pending is null && spec.EffectiveCheckpointInterval is null;
+        double longest = Math.Max(spec.Failover.HeartbeatTimeout.Value / 2 / Pause, 1);
+        return rests ? Pause * Math.Min(Slowdown, longest) : Pause;
     }
 
     private void ChangeHolders(Func<IReadOnlyList<string>, IEnumerable<string>> change)

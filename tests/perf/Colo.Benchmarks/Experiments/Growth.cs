@@ -27,7 +27,7 @@ internal sealed class Growth(ColoLocal local, string directory)
 
     private string[] Password => ["--password-file", Path.Combine(directory, "password")];
 
-    private string Repository => Path.Combine(directory, "backups");
+    private string Repository => Directory.CreateDirectory(Path.Combine(directory, "backups")).FullName;
 
     public static Command Create()
     {

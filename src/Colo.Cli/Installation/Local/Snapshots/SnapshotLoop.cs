@@ -42,7 +42,7 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
                 volume.Events.Add(new("SaveFailed", e.Message, IsWarning: true)); // the next reconcile retries
             }
 
-            await wake.WaitAsync(seen.IsBusy ? BusyPause : IdlePause, token);
+            await wake.WaitAsync(seen.IsBusy ? BusyPause : IdlePause * (own.Count == 0 ? volume.Slowdown : 1), token);
         }
     }
 
