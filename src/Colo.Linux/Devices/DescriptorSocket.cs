@@ -35,6 +35,13 @@ public sealed unsafe class DescriptorSocket(Socket socket) : IDisposable
 
     private const int ControlBytes = 16 + (MaxDescriptors * sizeof(int));
 
+    /// <summary>The receiver of a descriptor shares this mode, and may have changed it without .NET's knowledge.</summary>
+    public static void SetNonBlocking(SafeHandle passed)
+    {
+        int isNonBlocking = 1;
+        _ = Libc.Ioctl((int)passed.DangerousGetHandle(), Constants.FIONBIO, &isNonBlocking);
+    }
+
     public static Socket CreateSocket() => new(AddressFamily.Unix, SocketType.Seqpacket, ProtocolType.Unspecified);
 
     public static DescriptorSocket Connect(string path)

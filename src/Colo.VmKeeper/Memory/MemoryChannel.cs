@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using Colo.Linux.Devices;
 
 namespace Colo.VmKeeper;
 
@@ -156,9 +157,10 @@ internal sealed class MemoryChannel(VmDirectory directory) : IDisposable
             socket.NoDelay = true;
         }
 
-        // QEMU's TLS handshake runs in its main loop, and must not block that.
-        socket.Blocking = false;
         await monitor.PassAsync(Name, socket.SafeHandle, token);
+
+        // QEMU makes each descriptor that it receives blocking. Its TLS handshake would then stop its main loop while the peer hangs.
+        DescriptorSocket.SetNonBlocking(socket.SafeHandle);
 
         // Socket.Dispose could shut the connection down, and would change the blocking mode, which QEMU now shares.
         socket.SafeHandle.Dispose();

@@ -100,7 +100,11 @@ internal sealed class MigrationCommands(QmpClient monitor, VmDirectory directory
             async () =>
             {
                 await monitor.TryRunAsync("migrate_cancel", null, token);
-                return MemoryCopy.IsOver(state = await copy.QueryAsync(token));
+                state = await copy.QueryAsync(token);
+
+                // QEMU cannot cut its TLS handshake. That ends with the target, which the record drops only after this.
+                return MemoryCopy.IsOver(state) || (state["status"].OptionalText == "cancelling"
+                    && (await monitor.RunAsync("query-status", null, token))["running"].IsTrue);
             },
             CancelTimeout, "QEMU does not end the migration", token);
         return state["status"].OptionalText == "completed";

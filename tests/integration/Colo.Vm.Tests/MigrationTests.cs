@@ -119,6 +119,26 @@ public sealed class MigrationTests
         vm.Primary.Token.ShouldBe(vm.Status.Record.LastMigration!.Failure is null ? target.Token : source.Token);
     }
 
+    [Fact, Trait("Run", "rare")]
+    public async Task A_source_gives_up_a_target_that_hangs_in_the_handshake()
+    {
+        await using LocalVmUnderTest vm = await RunningAsync(Slow);
+        VmInstance source = vm.Primary;
+        await vm.RequestAsync(VmRequest.Migrate);
+        await vm.UntilAsync(status => status.Record.Migration is not null, "the request is answered");
+        VmInstance target = vm.Status.Record.Migration!.Target!;
+        SpinWait.SpinUntil(() => vm.StateOf(target) == VmState.Listening, Eventually.Bound).ShouldBeTrue();
+        await Tool.SignalAsync(vm.QemuPidOf(target), "STOP");
+        await Eventually.TrueAsync(() => vm.StateOf(source) == VmState.Migrating, "the source has begun");
+
+        await vm.RunAsync("vm", "migrate", "--cancel", "--timeout", "20s");
+
+        await vm.UntilGuestCountsAsync(source);
+        vm.Guest = vm.Guest with { Spec = "" };
+        await vm.ApplyAsync(Restart);
+        await MigrateAsync(vm);
+    }
+
     [Fact]
     public async Task A_migration_completes_without_the_control_plane()
     {

@@ -84,6 +84,34 @@ public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
+    public async Task Vm_that_migrates_while_the_operator_and_the_API_server_are_down()
+    {
+        Vm vm = await RunningAsync("migration: {maxBytesPerSecond: 5000000, maxPause: 2s}");
+        string boot = await vm.BootIdAsync();
+        await using RecordClient client = new();
+        await using RunningTool command = await VmTests.ColoctlAsync("migrate", vm.Name);
+        await vm.WaitAsync("copies its memory", status => status.Migration is not null);
+
+        await Cluster.StopApiServerAsync();
+        try
+        {
+            await (await OperatorProcesses.FindAsync(Cluster.Nodes)).KillAsync();
+            Measurements.Add("the connection paused for", await client.LongestPauseAsync(() => Poll.UntilAsync(
+                "the target is on the network",
+                async () => await vm.Second.ShellAsync("ip -brief link show up type tun") is var taps
+                    && taps.Contains("colo", StringComparison.Ordinal) ? null : taps)));
+        }
+        finally
+        {
+            await Cluster.StartApiServerAsync();
+        }
+
+        await vm.WaitRunsOnAsync(vm.Second);
+        (await vm.BootIdAsync()).ShouldBe(boot);
+        await vm.VerifyAsync(client);
+    }
+
+    [Fact]
     public async Task Vm_whose_two_nodes_are_drained_at_once_migrates_to_the_third()
     {
         Vm vm = await RunningAsync("");
