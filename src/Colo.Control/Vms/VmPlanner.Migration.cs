@@ -134,7 +134,7 @@ public static partial class VmPlanner
 
         if (migration.Target is not { } target)
         {
-            return input.Primary.State == VmState.Running ? CompleteMigration(input, migration) : null;
+            return input.Primary is { Answers: true, State: VmState.Running } ? CompleteMigration(input, migration) : null;
         }
 
         if ((migration.Failure ?? FaultOfMigration(input, target)) is { } fault)

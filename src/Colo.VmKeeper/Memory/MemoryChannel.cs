@@ -155,6 +155,12 @@ internal sealed class MemoryChannel(VmDirectory directory) : IDisposable
         if (socket.AddressFamily != AddressFamily.Unix)
         {
             socket.NoDelay = true;
+
+            // QEMU cannot cut its TLS handshake, and a dead node closes nothing. The kernel gives up after 35 s.
+            socket.SetSocketOption(SocketOptionLevel.Socket, SocketOptionName.KeepAlive, true);
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveTime, 15);
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveInterval, 5);
+            socket.SetSocketOption(SocketOptionLevel.Tcp, SocketOptionName.TcpKeepAliveRetryCount, 4);
         }
 
         await monitor.PassAsync(Name, socket.SafeHandle, token);

@@ -174,7 +174,7 @@ public sealed class VolumeLoop
         return outcome;
     }
 
-    /// <summary>A longer pause delays no failover, because a node's silence counts from the first failed poll for any volume.</summary>
+    /// <summary>A longer pause delays a failover by at most half of its timeout.</summary>
     private TimeSpan PauseNow()
     {
         ReplicatedVolumeSpec spec = Latest.Spec;

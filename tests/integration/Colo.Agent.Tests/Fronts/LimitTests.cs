@@ -12,8 +12,8 @@ public sealed class LimitTests(FrontNodes nodes) : IClassFixture<FrontNodes>
 {
     private const int BlockBytes = 4096;
 
-    /// <summary>At ten a second, they would take longer than any test may.</summary>
-    private const int Requests = 20_000;
+    /// <summary>At ten a second, they would take twice as long as the test waits.</summary>
+    private const int Requests = 1200;
 
     [Theory]
     [InlineData("pod", "x", "x")]
@@ -41,7 +41,7 @@ public sealed class LimitTests(FrontNodes nodes) : IClassFixture<FrontNodes>
         // Each of these has waited for longer than a front lets a request be pending.
         await Eventually.TrueAsync(() => done > 24, "the writes proceed");
         (disk as IVolumeFront)?.Obstacle.ShouldBeNull();
-        done.ShouldBeLessThan(Requests / 10);
+        done.ShouldBeLessThan(Requests / 2);
         await nodes.LimitAsync(uid, "null");
         await writes.WaitAsync(Eventually.Bound, TestContext.Current.CancellationToken);
 
