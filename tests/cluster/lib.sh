@@ -34,7 +34,8 @@ readonly direct=10.66.0 link_bridge=$cluster-lnk link_mtu=9000
 # Kubernetes' defaults for a dead node (50 s, then 5 min until eviction) are too slow for a test. The lease must not be longer than the
 # grace period.
 readonly patience=${COLO_PATIENCE:-1}
-readonly node_lease_seconds=$((8 * patience)) node_grace_seconds=$((8 * patience)) eviction_seconds=5
+readonly node_lease_seconds=${NODE_LEASE_SECONDS:-$((8 * patience))}
+readonly node_grace_seconds=$node_lease_seconds eviction_seconds=5
 
 readonly pause_image=localhost/colo/pause:1
 readonly kubeconfig=$state/admin.kubeconfig

@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using k8s;
@@ -25,6 +26,7 @@ internal sealed class LostNodeController(
 
     private readonly ResourceClient<V1Node> nodes = new(api, ResourceTypes.Nodes, time);
     private readonly ResourceClient<Pod> pods = new(api, Pods.Type, time);
+    private readonly MachineProbes machines = new(time);
     private Dictionary<string, Loss> losses = new(StringComparer.Ordinal);
 
     /// <summary>The failure of one node must not slow the passes for the others.</summary>
@@ -53,7 +55,11 @@ internal sealed class LostNodeController(
 
     private NodeHeartbeats Observe(string node)
     {
-        NodeHeartbeats seen = new(node, cluster.Agents.Describe(node).SilentFor, kubelets.Of(node));
+        AgentNode agent = cluster.Agents.Describe(node);
+        NodeHeartbeats seen = new(node, agent.SilentFor, kubelets.Of(node))
+        {
+            UnansweredProbes = machines.Unanswered(node, agent.SilentFor > TimeSpan.Zero ? agent.Address : null),
+        };
         return seen.HasAgent ? seen : seen with { IsLostToPrimary = cluster.Volumes.Any(volume => ServesWithout(volume.Value, node)) };
     }
 

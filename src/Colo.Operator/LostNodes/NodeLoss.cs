@@ -13,6 +13,9 @@ internal sealed record NodeHeartbeats(string Node, TimeSpan AgentSilentFor, Kube
 
     /// <summary>A reachable primary of three copies serves without the one on this node. So another node has lost it too.</summary>
     public bool IsLostToPrimary { get; init; }
+
+    /// <summary>See <see cref="MachineProbes"/>.</summary>
+    public int UnansweredProbes { get; init; }
 }
 
 /// <summary>
@@ -22,6 +25,12 @@ internal static class NodeLoss
 {
     /// <summary>The duration of an agent's Lease.</summary>
     private static readonly TimeSpan AgentTimeout = TimeSpan.FromSeconds(3);
+
+    /// <summary>A machine that answers nothing is lost after this time. Its kubelet's next renewal may be due much later.</summary>
+    private static readonly TimeSpan MachineTimeout = TimeSpan.FromSeconds(4);
+
+    /// <summary>One packet may be lost.</summary>
+    private const int ProbesOfLoss = 2;
 
     /// <summary>A kubelet renews its Lease four times within its duration.</summary>
     private const int RenewalsPerLease = 4;
@@ -45,9 +54,9 @@ internal static class NodeLoss
         node.HasAgent || (KubeletRenews(node) && node.AgentSilentFor < AgentRestartTimeout);
 
     public static bool KubeletRenews(NodeHeartbeats node) =>
-        node.Kubelet is { WasRenewed: true } kubelet && kubelet.SilentFor < Timeout(kubelet);
+        node.Kubelet is { WasRenewed: true } kubelet && kubelet.SilentFor < Timeout(node, kubelet);
 
-    /// <summary>The agent is silent, and the kubelet has missed a renewal that it could have made.</summary>
+    /// <summary>The agent is silent, and either the machine is too, or the kubelet has missed a renewal that it could have made.</summary>
     private static IEnumerable<NodeHeartbeats> Dead(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor)
     {
         NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout && !KubeletRenews(n))];
@@ -55,7 +64,7 @@ internal static class NodeLoss
         // If most nodes are silent, the control plane is probably the part that is cut off. A kubelet that renews disproves that,
         // and so does a primary that has lost the node.
         return silent.Where(n => silent.Length * 2 <= nodes.Count || n.IsLostToPrimary)
-            .Where(n => n.Kubelet is { } kubelet && kubelet.SilentFor >= Timeout(kubelet) && apiWorksFor >= Timeout(kubelet));
+            .Where(n => n.Kubelet is { } kubelet && kubelet.SilentFor >= Timeout(n, kubelet) && apiWorksFor >= Timeout(n, kubelet));
     }
 
     /// <summary>The node lives, but its agent stays away. If most agents are away, the cause is not the node.</summary>
@@ -64,5 +73,8 @@ internal static class NodeLoss
             ? []
             : nodes.Where(n => n.AgentSilentFor >= AgentRestartTimeout && KubeletRenews(n));
 
-    private static TimeSpan Timeout(KubeletHeartbeat kubelet) => (kubelet.LeaseDuration / RenewalsPerLease) + KubeletMargin;
+    private static TimeSpan Timeout(NodeHeartbeats node, KubeletHeartbeat kubelet) =>
+        node.UnansweredProbes >= ProbesOfLoss && node.AgentSilentFor >= MachineTimeout
+            ? MachineTimeout
+            : (kubelet.LeaseDuration / RenewalsPerLease) + KubeletMargin;
 }

@@ -1,7 +1,10 @@
+using System.Net;
+using System.Net.Sockets;
 using System.Text.Json.Nodes;
 using Colo.Kubernetes;
 using Colo.Operator.Cluster;
 using Colo.Operator.LostNodes;
+using Colo.Testing;
 
 namespace Colo.Operator.Tests;
 
@@ -17,6 +20,33 @@ public sealed class NodeLossTests
     public void A_node_is_lost_at_once_only_if_agent_and_kubelet_are_silent_while_the_API_server_works(
         int agent, int kubelet, int apiWorksFor, bool isLost) =>
         NodeLoss.Lost([Alive, Node("x", agent, kubelet)], TimeSpan.FromSeconds(apiWorksFor)).Count().ShouldBe(isLost ? 1 : 0);
+
+    [Theory]
+    [InlineData(4, 4, 2, 4, true)]
+    [InlineData(3, 4, 2, 4, false), InlineData(4, 3, 2, 4, false), InlineData(4, 4, 1, 4, false), InlineData(4, 4, 2, 3, false)]
+    public void A_machine_that_answers_nothing_is_lost_before_its_kubelet_is_overdue(
+        int agent, int kubelet, int probes, int apiWorksFor, bool isLost)
+    {
+        NodeHeartbeats node = Node("x", agent, kubelet) with { UnansweredProbes = probes };
+
+        NodeLoss.Lost([Alive, node], TimeSpan.FromSeconds(apiWorksFor)).Any(lost => !NodeLoss.IsBack(lost)).ShouldBe(isLost);
+    }
+
+    [Fact]
+    public async Task A_machine_answers_a_probe_by_refusing_it()
+    {
+        MachineProbes probes = new(TimeProvider.System);
+        using Socket full = new(SocketType.Stream, ProtocolType.Tcp);
+        full.Bind(new IPEndPoint(IPAddress.Loopback, 0));
+        string address = $"127.0.0.1:{((IPEndPoint)full.LocalEndPoint!).Port}";
+
+        // Linux drops the requests for a listener whose queue is full.
+        full.Listen(0);
+        await Eventually.TrueAsync(() => probes.Unanswered("x", address) >= 2, "the probes get no answer");
+        full.Dispose();
+
+        await Eventually.TrueAsync(() => probes.Unanswered("x", address) == 0, "the port is closed");
+    }
 
     [Fact]
     public void A_living_node_is_lost_if_its_agent_stays_away_while_most_others_run()

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using Colo.Benchmarks;
 using Colo.Benchmarks.Experiments;
+using Colo.Benchmarks.Growth;
 using Colo.Benchmarks.Stacks;
 
 RootCommand root = new("Compares our speed with QEMU's block replication, qemu-nbd and nbdkit, using the same fio jobs.")
@@ -13,7 +14,8 @@ RootCommand root = new("Compares our speed with QEMU's block replication, qemu-n
     BuildComparison.Create(),
     ThreeCopies.Create(),
     Neighbours.Create(),
-    Growth.Create(),
+    GrowthCommand.Create(),
+    GuestDisks.Create(),
 };
 BenchCommand.AddTo(root);
 

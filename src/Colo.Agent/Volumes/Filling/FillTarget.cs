@@ -9,6 +9,9 @@ internal sealed partial class FillTarget(IBlockDevice disk, IVolumeRecordStore r
 {
     public const int ChunkBytes = 1 << 20;
 
+    /// <summary>Reading, the own disk and the other copies then work at the same time.</summary>
+    private const int WritesInFlight = 3;
+
     /// <summary>Zeroes are skipped in pieces of this size, so the disk stays sparse.</summary>
     private const int PieceBytes = 64 << 10;
 
@@ -104,10 +107,13 @@ internal sealed partial class FillTarget(IBlockDevice disk, IVolumeRecordStore r
 
     /// <summary>Writes the next chunk. All earlier chunks must have been written.</summary>
     /// <param name="totalBytes">0 if unknown.</param>
-    public Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, long totalBytes, CancellationToken token) =>
-        WriteAsync(offsetBytes, chunk, offsetBytes + chunk.Length, totalBytes, token);
+    public async Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, long totalBytes, CancellationToken token)
+    {
+        await WriteDataAsync(offsetBytes, chunk, token);
+        await AdvanceAsync(offsetBytes + chunk.Length, offsetBytes + chunk.Length, totalBytes, token);
+    }
 
-    private async Task WriteAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, long doneBytes, long totalBytes, CancellationToken token)
+    private async Task WriteDataAsync(long offsetBytes, ReadOnlyMemory<byte> chunk, CancellationToken token)
     {
         RequireFits(offsetBytes + chunk.Length);
         for (int start = 0, end; start < chunk.Length; start = end + PieceBytes)
@@ -120,11 +126,15 @@ internal sealed partial class FillTarget(IBlockDevice disk, IVolumeRecordStore r
             token.ThrowIfCancellationRequested();
             Require(end > start ? await disk.WriteAsync(offsetBytes + start, chunk[start..end]) : BlockStatus.Ok);
         }
+    }
 
+    /// <param name="offsetBytes">All writes below it have ended.</param>
+    private async Task AdvanceAsync(long offsetBytes, long doneBytes, long totalBytes, CancellationToken token)
+    {
         Show(FillStep.Copying, doneBytes, totalBytes);
         if (savedAt is null || time.GetElapsedTime(savedAt.Value) >= SaveInterval)
         {
-            await SaveProgressAsync(offsetBytes + chunk.Length, token);
+            await SaveProgressAsync(offsetBytes, token);
         }
     }
 
@@ -149,33 +159,49 @@ internal sealed partial class FillTarget(IBlockDevice disk, IVolumeRecordStore r
         long doneBytes = await CountDataAsync(source, 0, Math.Min(offset, source.LengthBytes), token);
         long totalBytes = doneBytes + await CountDataAsync(source, offset, source.LengthBytes, token);
         Queue<(long Offset, Memory<byte> Chunk, Task<BlockStatus> Read)> reads = [];
-        byte[] buffers = new byte[readsInFlight * ChunkBytes];
-        for (long dataEnd = 0, count = 0; offset < source.LengthBytes || reads.Count > 0;)
+        Queue<(BlockRange Range, Task Write)> writes = [];
+        int slots = readsInFlight + WritesInFlight;
+        byte[] buffers = new byte[slots * ChunkBytes];
+        try
         {
-            token.ThrowIfCancellationRequested();
-            if (reads.Count == readsInFlight || offset >= source.LengthBytes)
-            {
-                await WriteOldestAsync();
-                continue;
-            }
+            await CopyChunksAsync();
+            await EndWritesAsync(remaining: 0);
+        }
+        finally
+        {
+            // A late write could reach the disk during the next attempt.
+            await Task.WhenAll(writes.Select(each => each.Write)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
 
-            if (offset >= dataEnd)
+        async Task CopyChunksAsync()
+        {
+            for (long dataEnd = 0, count = 0; offset < source.LengthBytes || reads.Count > 0;)
             {
-                (BlockRange range, ExtentKind kind) = await ExtentAtAsync(source, offset);
-                if (kind.HasFlag(ExtentKind.Zero) && range.Length >= ChunkBytes)
+                token.ThrowIfCancellationRequested();
+                if (reads.Count == readsInFlight || offset >= source.LengthBytes)
                 {
-                    offset += range.Length / ChunkBytes * ChunkBytes;
-                    Show(FillStep.Copying, doneBytes, totalBytes);
+                    await WriteOldestAsync();
                     continue;
                 }
 
-                dataEnd = range.End;
-            }
+                if (offset >= dataEnd)
+                {
+                    (BlockRange range, ExtentKind kind) = await ExtentAtAsync(source, offset);
+                    if (kind.HasFlag(ExtentKind.Zero) && range.Length >= ChunkBytes)
+                    {
+                        offset += range.Length / ChunkBytes * ChunkBytes;
+                        Show(FillStep.Copying, doneBytes, totalBytes);
+                        continue;
+                    }
 
-            Memory<byte> chunk =
-                buffers.AsMemory((int)(count++ % readsInFlight) * ChunkBytes, (int)Math.Min(ChunkBytes, source.LengthBytes - offset));
-            reads.Enqueue((offset, chunk, source.ReadAsync(offset, chunk).AsTask()));
-            offset += chunk.Length;
+                    dataEnd = range.End;
+                }
+
+                Memory<byte> chunk =
+                    buffers.AsMemory((int)(count++ % slots) * ChunkBytes, (int)Math.Min(ChunkBytes, source.LengthBytes - offset));
+                reads.Enqueue((offset, chunk, source.ReadAsync(offset, chunk).AsTask()));
+                offset += chunk.Length;
+            }
         }
 
         async Task WriteOldestAsync()
@@ -183,12 +209,23 @@ internal sealed partial class FillTarget(IBlockDevice disk, IVolumeRecordStore r
             (long at, Memory<byte> chunk, Task<BlockStatus> read) = reads.Dequeue();
             if (await read != BlockStatus.Ok)
             {
+                await EndWritesAsync(remaining: 0);
                 await SaveProgressAsync(at, token);
                 throw unreadable(at);
             }
 
-            doneBytes = Math.Min(doneBytes + chunk.Length, totalBytes);
-            await WriteAsync(at, chunk, doneBytes, totalBytes, token);
+            writes.Enqueue((new(at, chunk.Length), WriteDataAsync(at, chunk, token)));
+            await EndWritesAsync(WritesInFlight);
+        }
+
+        async Task EndWritesAsync(int remaining)
+        {
+            while (writes.Count > remaining)
+            {
+                (BlockRange range, Task write) = writes.Dequeue();
+                await write;
+                await AdvanceAsync(range.End, doneBytes = Math.Min(doneBytes + range.Length, totalBytes), totalBytes, token);
+            }
         }
     }
 

@@ -1,68 +1,31 @@
-using System.CommandLine;
-using System.Diagnostics;
-using System.Globalization;
+using Colo.Benchmarks.Experiments;
 using Colo.Benchmarks.Load;
 using Colo.Benchmarks.Stacks;
 using Colo.Testing.Local;
 
-namespace Colo.Benchmarks.Experiments;
+namespace Colo.Benchmarks.Growth;
 
-/// <summary>Times the commands of `coloctl local` with a small input, and with one ten times as large.</summary>
-internal sealed class Growth(ColoLocal local, string directory)
+/// <summary>The commands of `coloctl local`.</summary>
+internal sealed class LocalJobs(JobTimes times, ColoLocal local, string directory)
 {
-    private const int Factor = 10, Reads = 3;
     private const long MiB = 1 << 20;
     private const string Disk = ColoLocal.VolumeName;
-
-    private static readonly Dictionary<string, (int Small, Func<Growth, int, Task> RunAsync)> Inputs = new(StringComparer.Ordinal)
-    {
-        ["volumes"] = (10, (run, count) => run.VolumesAsync(count)),
-        ["snapshots"] = (6, (run, count) => run.SnapshotsAsync(count)),
-        ["backups"] = (10, (run, count) => run.BackupsAsync(count)),
-        ["MiB"] = (200, (run, count) => run.DataAsync(count)),
-        ["vms"] = (2, (run, count) => run.VmsAsync(count)),
-    };
-
-    private readonly List<(string Job, double Seconds)> times = [];
 
     private string[] Password => ["--password-file", Path.Combine(directory, "password")];
 
     private string Repository => Directory.CreateDirectory(Path.Combine(directory, "backups")).FullName;
 
-    public static Command Create()
-    {
-        Argument<string[]> inputs = new("input") { DefaultValueFactory = _ => [.. Inputs.Keys] };
-        inputs.AcceptOnlyFromAmong([.. Inputs.Keys]);
-        Command command = new("growth", "Time the commands of `coloctl local` with a small input and one ten times as large") { inputs };
-        command.SetAction(async (parsed, _) =>
-        {
-            foreach (string input in parsed.GetValue(inputs)!)
-            {
-                int count = Inputs[input].Small;
-                Console.WriteLine($"{input,-28}{count,9}{Factor * count,9}  ratio");
-                foreach (((string job, double small), (string, double Seconds) large) in
-                    (await MeasureAsync(input, count)).Zip(await MeasureAsync(input, Factor * count)))
-                {
-                    Console.WriteLine(string.Create(
-                        CultureInfo.InvariantCulture, $"  {job,-26}{small,7:F2} s{large.Seconds,7:F2} s{large.Seconds / small,7:F1}"));
-                }
-            }
-        });
-        return command;
-    }
-
-    private static async Task<List<(string Job, double Seconds)>> MeasureAsync(string input, int count)
+    public static async Task RunAsync(JobTimes times, Func<LocalJobs, Task> work, int mebibytes = 64)
     {
         using Workspace workspace = new(Medium.Disk);
-        (string directory, _, long bytes) = workspace.PlaceFor("growth", (input == "MiB" ? count : 64) * MiB);
+        (string directory, _, long bytes) = workspace.PlaceFor("growth", mebibytes * MiB);
         await using ColoLocal local = await ColoLocal.UpAsync(directory, bytes);
-        Growth run = new(local, directory);
-        await File.WriteAllTextAsync(run.Password[1], "benchmark");
-        await Inputs[input].RunAsync(run, count);
-        return run.times;
+        LocalJobs jobs = new(times, local, directory);
+        await File.WriteAllTextAsync(jobs.Password[1], "benchmark");
+        await work(jobs);
     }
 
-    private async Task VolumesAsync(int count)
+    public async Task VolumesAsync(int count)
     {
         string manifests = Manifests("ReplicatedVolume", count - 1, "size: 1Gi");
         await TimeAsync("up, all new", () => local.ApplyAsync(manifests, "--timeout", "5m"));
@@ -76,7 +39,7 @@ internal sealed class Growth(ColoLocal local, string directory)
         await TimeAsync("up, after down", () => local.ApplyAsync(manifests, "--timeout", "5m"));
     }
 
-    private async Task SnapshotsAsync(int count)
+    public async Task SnapshotsAsync(int count)
     {
         await RepeatAsync(count, "create the last", i => ["snapshot", "create", Disk, "--name", $"s{i}"]);
         await ReadAsync("list", "snapshot", "list");
@@ -87,14 +50,14 @@ internal sealed class Growth(ColoLocal local, string directory)
         await TimeAsync("revert", () => local.CtlAsync("snapshot", "revert", "s1"));
     }
 
-    private async Task BackupsAsync(int count)
+    public async Task BackupsAsync(int count)
     {
         await RepeatAsync(count, "create the last", _ => ["backup", "create", Disk, "--to", Repository, .. Password]);
         await ReadAsync("list", ["backup", "list", "--from", Repository, .. Password]);
         await CheckAndRestoreAsync();
     }
 
-    private async Task DataAsync(int mebibytes)
+    public async Task DataAsync(int mebibytes)
     {
         await WriteAsync(FioJob.Fill, new(null, mebibytes * MiB) { HasFinalFlush = true });
         await TimeAsync("verify", () => local.CtlAsync("verify", Disk));
@@ -109,7 +72,7 @@ internal sealed class Growth(ColoLocal local, string directory)
         await CheckAndRestoreAsync();
     }
 
-    private async Task VmsAsync(int count)
+    public async Task VmsAsync(int count)
     {
         string manifests = Manifests("ProtectedVirtualMachine", count, "memory: 64Mi, disks: [{name: root, size: 16Mi}]");
         await TimeAsync("up, all new", () => local.ApplyAsync(manifests, "--timeout", "5m"));
@@ -140,18 +103,7 @@ internal sealed class Growth(ColoLocal local, string directory)
     private Task<LoadResult> WriteAsync(FioJob job, FioExtent extent) =>
         Fio.RunAsync(new LocalVolume(local, Disk, new(local.GuestSocket, local.GuestExport)), job, extent);
 
-    private Task ReadAsync(string job, params string[] arguments) => TimeAsync(job, () => local.CtlAsync(arguments), Reads);
+    private Task ReadAsync(string job, params string[] arguments) => times.ReadAsync(job, () => local.CtlAsync(arguments));
 
-    private async Task TimeAsync(string job, Func<Task> work, int rounds = 1)
-    {
-        List<double> seconds = [];
-        while (seconds.Count < rounds)
-        {
-            long start = Stopwatch.GetTimestamp();
-            await work();
-            seconds.Add(Stopwatch.GetElapsedTime(start).TotalSeconds);
-        }
-
-        times.Add((job, Median.Of(seconds)));
-    }
+    private Task TimeAsync(string job, Func<Task> work) => times.TimeAsync(job, work);
 }
