@@ -18,6 +18,7 @@
 #   INSTALL=manifest      with RELEASE, applies install.yaml instead. Scenarios that need Helm or other values then fail
 #   COLO_STACKED=1        each node runs an etcd member and an API server, so only one node may be down at a time
 #   COLO_MACHINE=node3    that node is an emulated machine, and only MachineTests run
+#   NODE_LEASE_SECONDS=40 the duration of the kubelets' Leases. 40 is Kubernetes' default
 #   KEEP=1                leaves the cluster as it is at the end (tests/cluster/down.sh removes it)
 #   PRECOMPILED=1         fills the images with the output of eng/build.sh and eng/precompile.sh, which saves minutes after `make test`
 #   CONFIGURATION         Release (default) or Debug
