@@ -85,6 +85,7 @@ internal sealed class AgentState(string node, TimeProvider time, ReportBytes all
             return new(node, address, answers, answers ? TimeSpan.Zero : Silence, answers ? null : fault, status, [.. volumes.Values])
             {
                 AnswersFor = answers ? time.GetElapsedTime(answersSince) : TimeSpan.Zero,
+                IsStopping = stopping,
             };
         }
     }

@@ -161,4 +161,7 @@ public sealed record AgentNode(
 {
     /// <summary>The time since the agent last became reachable. Zero if it is unreachable.</summary>
     public TimeSpan AnswersFor { get; init; }
+
+    /// <summary>The agent has announced its end, as in an upgrade.</summary>
+    public bool IsStopping { get; init; }
 }

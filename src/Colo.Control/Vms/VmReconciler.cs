@@ -215,7 +215,7 @@ public sealed class VmReconciler(IAgents agents, TimeProvider time, Action chang
                 DiskBytes = { input.Disks.Select(disk => input.StalledDisk is null ? disk.SizeBytes : 0) },
                 Secondary = secondary is null ? null
                     : new(secondary) { Token = record.Migration?.Failure is null ? record.Partner!.Token : 0 },
-                IsTargetSilent = goal == VmGoal.Migrate && input.Secondary.SilentFor > TimeSpan.Zero,
+                IsStale = goal == VmGoal.Migrate && input.Secondary.SilentFor > TimeSpan.Zero,
                 CheckpointInterval = Wire.Duration.FromTimeSpan(input.Spec.Protection.CheckpointInterval),
                 HeartbeatTimeout = Wire.Duration.FromTimeSpan(input.Spec.Protection.HeartbeatTimeout),
                 ComparePackets = input.Spec.Protection.ComparePackets,

@@ -56,9 +56,12 @@ internal sealed class LostNodeController(
     private NodeHeartbeats Observe(string node)
     {
         AgentNode agent = cluster.Agents.Describe(node);
-        NodeHeartbeats seen = new(node, agent.SilentFor, kubelets.Of(node))
+        KubeletHeartbeat? kubelet = kubelets.Of(node);
+        NodeHeartbeats seen = new(node, agent.SilentFor, kubelet)
         {
-            UnansweredProbes = machines.Unanswered(node, agent.SilentFor > TimeSpan.Zero ? agent.Address : null),
+            UnansweredProbes = machines.Unanswered(
+                node, agent is { SilentFor.Ticks: > 0, IsStopping: false } ? agent.Address : null,
+                kubelet?.SilentFor < agent.SilentFor ? kubelet.SilentFor : agent.SilentFor),
         };
         return seen.HasAgent ? seen : seen with { IsLostToPrimary = cluster.Volumes.Any(volume => ServesWithout(volume.Value, node)) };
     }

@@ -13,13 +13,16 @@ internal sealed class MachineProbes(TimeProvider time)
 {
     private static readonly TimeSpan Timeout = TimeSpan.FromMilliseconds(750);
 
-    /// <summary>By node: the number of unanswered probes in a row, without and with the running one.</summary>
-    private readonly ConcurrentDictionary<string, (int Before, Task<int> Running)> probes = new(StringComparer.Ordinal);
+    private readonly ConcurrentDictionary<string, (Series Before, Task<Series> Running)> probes = new(StringComparer.Ordinal);
+
+    /// <summary>Probes in a row that got no answer.</summary>
+    private readonly record struct Series(int Count, long FirstEndedAt);
 
     /// <summary>Begins the next probe, and does not wait for it.</summary>
     /// <param name="address">That of the node's agent. Null while the agent answers.</param>
-    /// <returns>The number of probes in a row that got no answer.</returns>
-    public int Unanswered(string node, string? address)
+    /// <param name="silentFor">The time since the node last renewed any Lease.</param>
+    /// <returns>The number of probes in a row that got no answer. Zero if a later renewal shows that only their way is cut.</returns>
+    public int Unanswered(string node, string? address, TimeSpan silentFor)
     {
         if (!IPEndPoint.TryParse(address ?? "", out IPEndPoint? agent))
         {
@@ -27,27 +30,28 @@ internal sealed class MachineProbes(TimeProvider time)
             return 0;
         }
 
-        if (!probes.TryGetValue(node, out (int Before, Task<int> Running) last) || last.Running.IsCompleted)
+        if (!probes.TryGetValue(node, out (Series Before, Task<Series> Running) last) || last.Running.IsCompleted)
         {
-            int before = last.Running is { IsCompletedSuccessfully: true } ended ? ended.Result : 0;
+            Series before = last.Running is { IsCompletedSuccessfully: true } ended ? ended.Result : default;
             probes[node] = last = (before, ProbeAsync(agent, before));
         }
 
-        return last.Before;
+        return silentFor >= time.GetElapsedTime(last.Before.FirstEndedAt) ? last.Before.Count : 0;
     }
 
-    private async Task<int> ProbeAsync(IPEndPoint agent, int before)
+    private async Task<Series> ProbeAsync(IPEndPoint agent, Series before)
     {
         using CancellationTokenSource limit = new(Timeout, time);
         try
         {
             (await StreamSocket.ConnectAsync(agent, limit.Token)).Dispose();
-            return 0;
+            return default;
         }
         catch (Exception e) when (e is OperationCanceledException or SocketException)
         {
             // Other errors are a refusal, or a fault of this machine.
-            return e is SocketException { SocketErrorCode: not SocketError.HostUnreachable } ? 0 : before + 1;
+            return e is SocketException { SocketErrorCode: not SocketError.HostUnreachable } ? default
+                : new(before.Count + 1, before.Count == 0 ? time.GetTimestamp() : before.FirstEndedAt);
         }
     }
 }

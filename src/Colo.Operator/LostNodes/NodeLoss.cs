@@ -59,7 +59,7 @@ internal static class NodeLoss
     /// <summary>The agent is silent, and either the machine is too, or the kubelet has missed a renewal that it could have made.</summary>
     private static IEnumerable<NodeHeartbeats> Dead(IReadOnlyCollection<NodeHeartbeats> nodes, TimeSpan apiWorksFor)
     {
-        NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout && !KubeletRenews(n))];
+        NodeHeartbeats[] silent = [.. nodes.Where(n => n.AgentSilentFor >= AgentTimeout && (n.UnansweredProbes > 0 || !KubeletRenews(n)))];
 
         // If most nodes are silent, the control plane is probably the part that is cut off. A kubelet that renews disproves that,
         // and so does a primary that has lost the node.

@@ -33,7 +33,7 @@ public sealed partial class SecondaryReplica
     internal ValueTask<BlockStatus> WriteAsync(ReplicationTarget target, long offsetBytes, ReadOnlyMemory<byte> source, RequestFlags flags)
     {
         (isResyncTarget ? null : Pool)?.NoteRequest(source.Length);
-        long began = isResyncTarget && source.Length == PrimaryReplicaOptions.DefaultResyncChunkBytes ? time.GetTimestamp() : 0;
+        long began = isResyncTarget && source.Length == PoolActivity.ChunkBytes ? time.GetTimestamp() : 0;
         ValueTask<BlockStatus> write = WriteAtOnceAsync(target, offsetBytes, source, flags);
         return began == 0 ? write : throttle.YieldAfterAsync(write, began, closing.Token);
     }

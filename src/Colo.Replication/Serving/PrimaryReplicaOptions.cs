@@ -5,7 +5,7 @@ namespace Colo.Replication;
 
 public sealed record PrimaryReplicaOptions
 {
-    public const int DefaultResyncChunkBytes = 1 << 20;
+    public const int DefaultResyncChunkBytes = PoolActivity.ChunkBytes;
     public const long DefaultResyncSettleBytes = 32 << 20;
     public const long DefaultJournalBytes = 96 << 20;
 

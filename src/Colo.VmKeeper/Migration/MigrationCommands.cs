@@ -72,7 +72,7 @@ internal sealed class MigrationCommands(QmpClient monitor, VmDirectory directory
         {
             case "pre-switchover" when await firmware.HasFlashChangedAsync(monitor, token):
                 throw new IOException($"{VmFirmware.FlashChanged}. Repeat the migration");
-            case "pre-switchover" when order is not { Goal: VmGoal.Migrate, IsTargetSilent: false }:
+            case "pre-switchover" when order is not { Goal: VmGoal.Migrate, IsStale: false }:
                 throw new IOException("a keeper was restarting or did not answer at the last pass");
             case "pre-switchover":
                 await copy.SendLastPassAsync(token);

@@ -33,6 +33,11 @@ public sealed class NodeLossTests
     }
 
     [Fact]
+    public void The_first_of_most_machines_that_fall_silent_together_is_not_lost() => NodeLoss.Lost(
+        [Alive, Node("x", 4, 4) with { UnansweredProbes = 2 }, Node("y", 3, 3) with { UnansweredProbes = 1 }], TimeSpan.FromHours(1))
+        .ShouldBeEmpty();
+
+    [Fact]
     public async Task A_machine_answers_a_probe_by_refusing_it()
     {
         MachineProbes probes = new(TimeProvider.System);
@@ -42,10 +47,11 @@ public sealed class NodeLossTests
 
         // Linux drops the requests for a listener whose queue is full.
         full.Listen(0);
-        await Eventually.TrueAsync(() => probes.Unanswered("x", address) >= 2, "the probes get no answer");
+        await Eventually.TrueAsync(() => probes.Unanswered("x", address, TimeSpan.MaxValue) >= 2, "the probes get no answer");
+        probes.Unanswered("x", address, silentFor: TimeSpan.Zero).ShouldBe(0, "the node has renewed a Lease since");
         full.Dispose();
 
-        await Eventually.TrueAsync(() => probes.Unanswered("x", address) == 0, "the port is closed");
+        await Eventually.TrueAsync(() => probes.Unanswered("x", address, TimeSpan.MaxValue) == 0, "the port is closed");
     }
 
     [Fact]

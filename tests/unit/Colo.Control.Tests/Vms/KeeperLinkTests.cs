@@ -49,7 +49,7 @@ public sealed class KeeperLinkTests
             {
                 keeper.IsTargetAway = isSilent;
                 await reconciler.ReconcileAsync(vm, request: null, host, TestContext.Current.CancellationToken);
-                return keeper.Last is { Goal: VmGoal.Migrate } order && order.IsTargetSilent == isSilent;
+                return keeper.Last is { Goal: VmGoal.Migrate } order && order.IsStale == isSilent;
             },
             $"the target's silence is {isSilent}");
     }
