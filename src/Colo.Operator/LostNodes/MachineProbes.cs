@@ -19,9 +19,9 @@ internal sealed class MachineProbes(TimeProvider time)
     private readonly record struct Series(int Count, long FirstEndedAt);
 
     /// <summary>Begins the next probe, and does not wait for it.</summary>
-    /// <param name="address">That of the node's agent. Null while the agent answers.</param>
+    /// <param name="address">The address of the node's agent. Null if the node needs no probe.</param>
     /// <param name="silentFor">The time since the node last renewed any Lease.</param>
-    /// <returns>The number of probes in a row that got no answer. Zero if a later renewal shows that only their way is cut.</returns>
+    /// <returns>The number of probes in a row that got no answer. Zero if the node has renewed a Lease since the first.</returns>
     public int Unanswered(string node, string? address, TimeSpan silentFor)
     {
         if (!IPEndPoint.TryParse(address ?? "", out IPEndPoint? agent))

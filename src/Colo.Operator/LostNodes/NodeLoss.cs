@@ -29,7 +29,7 @@ internal static class NodeLoss
     /// <summary>A machine that answers nothing is lost after this time. Its kubelet's next renewal may be due much later.</summary>
     private static readonly TimeSpan MachineTimeout = TimeSpan.FromSeconds(4);
 
-    /// <summary>One packet may be lost.</summary>
+    /// <summary>A single probe can fail because of a lost packet.</summary>
     private const int ProbesOfLoss = 2;
 
     /// <summary>A kubelet renews its Lease four times within its duration.</summary>

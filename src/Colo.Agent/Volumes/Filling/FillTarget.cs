@@ -9,7 +9,7 @@ internal sealed partial class FillTarget(IBlockDevice disk, IVolumeRecordStore r
 {
     public const int ChunkBytes = 1 << 20;
 
-    /// <summary>Reading, the own disk and the other copies then work at the same time.</summary>
+    /// <summary>With several, the source and the disks of all copies work at the same time.</summary>
     private const int WritesInFlight = 3;
 
     /// <summary>Zeroes are skipped in pieces of this size, so the disk stays sparse.</summary>
