@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Reflection;
+using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
 using Colo.Linux;
 
@@ -38,6 +39,8 @@ internal static class Unprivileged
     }
 
     /// <summary>On one machine, the program and .NET may lie in a home directory, which the new user cannot enter.</summary>
+    /// <remarks>The attribute keeps this method from being precompiled, so calling it also loads the JIT compiler.</remarks>
+    [MethodImpl(MethodImplOptions.AggressiveOptimization)]
     private static void LoadLibraries(Assembly assembly, HashSet<string> seen)
     {
         foreach (AssemblyName name in assembly.GetReferencedAssemblies())
