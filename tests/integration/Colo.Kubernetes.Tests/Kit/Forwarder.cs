@@ -156,10 +156,13 @@ internal sealed class Forwarder : IAsyncDisposable
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException)
         {
-            if (ReferenceEquals(listener, from))
+            lock (guard)
             {
-                // The server is down: this connection is over, the next one may find it.
-                Accept(from);
+                if (ReferenceEquals(listener, from))
+                {
+                    // The server is down: this connection is over, the next one may find it.
+                    Accept(from);
+                }
             }
         }
     }
