@@ -47,8 +47,8 @@ export DOTNET_EnableDiagnostics=0 GOGC=400
 limit_seconds=${TEST_TIMEOUT_SECONDS:-3000}
 # A hung test fails early enough for the rest of its project to finish.
 export COLO_SECONDS_PER_TEST=${COLO_SECONDS_PER_TEST:-$((limit_seconds / 2))}
-# The limit of a test in tests/unit without the trait Run. The slowest takes 52 s on two busy cores, 30 s of which is a timer.
-export COLO_SECONDS_PER_UNIT_TEST=${COLO_SECONDS_PER_UNIT_TEST:-$((COLO_SECONDS_PER_TEST < 115 ? COLO_SECONDS_PER_TEST : 115))}
+# The limit of a test in tests/unit without the trait Run. The slowest needs 30 s of a core, and may get only a tenth of one.
+export COLO_SECONDS_PER_UNIT_TEST=${COLO_SECONDS_PER_UNIT_TEST:-$((COLO_SECONDS_PER_TEST < 400 ? COLO_SECONDS_PER_TEST : 400))}
 # Limits for all projects together and for all repeats together.
 readonly total_seconds=$limit_seconds repeat_seconds=600
 # These start first, so that none of them runs alone at the end.
