@@ -41,7 +41,9 @@ internal sealed class RandomGuest(string nbdSocket, string export, long lengthBy
     public static async Task<byte[]> ReadAllAsync(TempDirectory directory, string nbdSocket, string export)
     {
         string copy = directory.File("copy-" + Guid.NewGuid().ToString("N")[..8]);
-        (await Tool.RunAsync("nbdcopy", $"nbd+unix:///{export}?socket={nbdSocket}", copy)).EnsureSuccess();
+
+        // On a busy machine, nbdcopy 1.14 sometimes stops reading the replies to its parallel requests.
+        (await Tool.RunAsync("nbdcopy", "--synchronous", $"nbd+unix:///{export}?socket={nbdSocket}", copy)).EnsureSuccess();
         return await File.ReadAllBytesAsync(copy);
     }
 }
