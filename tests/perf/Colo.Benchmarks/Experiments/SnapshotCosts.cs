@@ -3,7 +3,6 @@ using System.Globalization;
 using Colo.Benchmarks.Load;
 using Colo.Benchmarks.Stacks;
 using Colo.Testing;
-using Colo.Testing.Local;
 
 namespace Colo.Benchmarks.Experiments;
 
@@ -172,13 +171,7 @@ internal static class SnapshotCosts
         using Workspace workspace = new(Medium.Disk);
         StackPlace place = workspace.PlaceFor("claim", 4 * DiskBytes);
         (MutualTls tls, int port) = (await MutualTls.CreateAsync(place), LoopbackPort.FindFree());
-        await File.WriteAllTextAsync(place.File("password"), "benchmark");
-        await using RunningTool server = RunningTool.Start(
-            Built.Program("Colo.Backup", "colo-backup"),
-            [
-                $"--directory={Directory.CreateDirectory(place.File("target")).FullName}", $"--password-file={place.File("password")}",
-                $"--grpc-listen=127.0.0.1:{port}", $"--nbd-listen=127.0.0.1:{LoopbackPort.FindFree()}", .. tls.BackupArguments,
-            ]);
+        await using RunningTool server = await tls.StartBackupAsync(place, port);
         await using DirectoryStack stack = await DirectoryStack.OnClaimAsync(
             place, tls with { OperatorArguments = [.. tls.OperatorArguments, $"--backup-target={Target}=127.0.0.1:{port}"] });
         Postgres database = (await stack.WithDatabaseAsync()).Database;

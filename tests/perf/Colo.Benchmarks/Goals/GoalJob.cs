@@ -42,7 +42,7 @@ internal sealed record GoalJob(string Group, FioJob Load, GoalArea Area, params 
         new(Nbd, Random32, GoalArea.Whole, Large, Ours, Qemu, Floor, Nbdkit),
         new(Nbd, Random1 with { Name = "4k-flush", IsFlushed = true }, GoalArea.Whole, Ours, Qemu, Floor, Nbdkit),
         new(Nbd, Sparse32, GoalArea.Whole, Ours, Qemu),
-        new(Claim, Sequential, GoalArea.FirstEmpty, Ours, Local),
+        new(Claim, Sequential, GoalArea.FirstEmpty, Ours, Local, Floor),
         new(Claim, Sequential with { Name = "1m-buffered", Depth = 1, IsBuffered = true }, GoalArea.SecondEmpty, Ours, Local),
         new(Claim, Commit, GoalArea.Written, Ours, Local, Floor),
         new(Claim, Random1, GoalArea.Written, Ours, Local, Floor),

@@ -17,6 +17,7 @@ internal static class GrowthCommand
         ["vms"] = (2, (times, count) => LocalJobs.RunAsync(times, jobs => jobs.VmsAsync(count))),
         ["cluster-volumes"] = (10, (times, count) => ClusterJobs.RunAsync(times, jobs => jobs.VolumesAsync(count))),
         ["cluster-snapshots"] = (6, (times, count) => ClusterJobs.RunAsync(times, jobs => jobs.SnapshotsAsync(count))),
+        ["cluster-backups"] = (10, (times, count) => ClusterJobs.RunAsync(times, jobs => jobs.BackupsAsync(count))),
         ["pod-MiB"] = (200, PodJobs.RunAsync),
     };
 

@@ -1,5 +1,6 @@
 using Colo.Contracts;
 using Colo.Testing;
+using Colo.Testing.Local;
 using Colo.Testing.Tls;
 
 namespace Colo.Benchmarks.Stacks;
@@ -21,6 +22,18 @@ internal sealed record MutualTls(
             await authority.MountAsync(place.File(name), name);
             return ["--tls-directory", place.File(name)];
         }
+    }
+
+    /// <summary>Starts a colo-backup that stores in a folder of the place.</summary>
+    public async Task<RunningTool> StartBackupAsync(StackPlace place, int port)
+    {
+        await File.WriteAllTextAsync(place.File("password"), "benchmark");
+        return RunningTool.Start(
+            Built.Program("Colo.Backup", "colo-backup"),
+            [
+                $"--directory={Directory.CreateDirectory(place.File("target")).FullName}", $"--password-file={place.File("password")}",
+                $"--grpc-listen=127.0.0.1:{port}", $"--nbd-listen=127.0.0.1:{LoopbackPort.FindFree()}", .. BackupArguments,
+            ]);
     }
 
     /// <summary>Throws unless the agent's replication port demands TLS.</summary>
