@@ -30,6 +30,9 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
     private static readonly TimeSpan LastScanTime = TimeSpan.FromMilliseconds(50);
     private static readonly TimeSpan ConnectTimeout = TimeSpan.FromSeconds(10);
 
+    /// <summary>The holder shares its processors with a busy guest. That guest's frames pass until the copy of the memory ends.</summary>
+    private static readonly TimeSpan HolderStartTimeout = TimeSpan.FromMinutes(1);
+
     /// <summary>QEMU first finishes loading a checkpoint, and the disks may have to fail over before it can stop the VM.</summary>
     private static readonly TimeSpan LeaveTimeout = TimeSpan.FromMinutes(2);
 
@@ -80,7 +83,7 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
             await AddSocketAsync(id, Tcp(secondary.Address, port), settings, token);
         }
 
-        await UntilConnectedAsync(Remote, $"{secondary.Address} cannot be reached", token);
+        await UntilConnectedAsync(Remote, ConnectTimeout, $"{secondary.Address} cannot be reached", token);
         for (int i = 0; i < machine.Networks.Count; i++)
         {
             await AddComparisonAsync(i, secondary.ComparesPackets, token);
@@ -89,7 +92,7 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
         if (machine.Networks.Count > 0)
         {
             holder.Start(secondary.ComparesPackets, machine.Networks.Select(machine.HasOffloads));
-            await UntilConnectedAsync(Holder, "the process that holds the guest's frames does not start", token);
+            await UntilConnectedAsync(Holder, HolderStartTimeout, "the process that holds the guest's frames does not start", token);
         }
 
         await MemoryChannel.SendAsync(monitor, address, relay: secondary.RelayAddress.Length > 0 ? directory : null, token);
@@ -314,11 +317,11 @@ internal sealed class LockstepCommands(QmpClient monitor, VmMachine machine, VmD
         }
     }
 
-    private Task UntilConnectedAsync(string prefix, string failure, CancellationToken token) => UntilAsync(
+    private Task UntilConnectedAsync(string prefix, TimeSpan timeout, string failure, CancellationToken token) => UntilAsync(
         async () => !(await monitor.RunAsync("query-chardev", null, token)).Items
             .Any(device => device["label"].Text.StartsWith(prefix, StringComparison.Ordinal)
                 && device["filename"].Text.StartsWith("disconnected:", StringComparison.Ordinal)),
-        ConnectTimeout, failure, token);
+        timeout, failure, token);
 
     private async Task<bool> IsInColoAsync(CancellationToken token) =>
         (await monitor.RunAsync("query-colo-status", null, token))["mode"].Text != "none";
