@@ -4,7 +4,7 @@
 #   eng/ui.sh           builds it
 #   eng/ui.sh lint      lints it and checks its types
 #   eng/ui.sh format    formats it
-#   eng/ui.sh test      runs its tests in Chromium, after `make ui`
+#   eng/ui.sh test      runs its tests in Chromium, after `make ui`. With CI=true, it omits those in tests/rare
 set -euo pipefail
 cd "$(dirname "$0")/.."
 readonly out=$PWD/artifacts/ui
@@ -13,7 +13,7 @@ readonly out=$PWD/artifacts/ui
 
 write_licences() {
   local file
-  for file in preact/LICENSE @xterm/xterm/LICENSE @novnc/novnc/{LICENSE.txt,AUTHORS,docs/LICENSE.MPL-2.0,vendor/pako/LICENSE}; do
+  for file in preact/LICENSE @xterm/{xterm,addon-fit}/LICENSE @novnc/novnc/{LICENSE.txt,AUTHORS,docs/LICENSE.MPL-2.0,vendor/pako/LICENSE}; do
     printf '\n==== %s ====\n\n' "$file"
     cat "node_modules/$file"
   done
@@ -31,6 +31,10 @@ case ${1:-} in
     tsc
     ;;
   format) biome check --write ;;
-  test) node --test --test-concurrency=1 --test-reporter=spec tests/*.test.ts ;;
+  test)
+    tests=(tests/*.test.ts)
+    [[ ${CI:-} == true ]] || tests+=(tests/rare/*.test.ts)
+    node --test --test-concurrency=1 --test-reporter=spec "${tests[@]}"
+    ;;
   *) die "usage: eng/ui.sh [lint|format|test]" ;;
 esac

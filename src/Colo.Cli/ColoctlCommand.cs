@@ -48,7 +48,16 @@ internal static class ColoctlCommand
     {
         try
         {
-            return await ParseAndInvokeAsync(args);
+            RootCommand root = Create();
+            if (CalledAs.PluginCompletion || args is [CompletionCommand.CallBack, ..])
+            {
+                return CompletionCommand.Answer(root, CalledAs.PluginCompletion ? args : args[1..]);
+            }
+
+            ParseResult parsed = root.Parse(args, Syntax);
+            QuotedCommands.LocalDirectory =
+                parsed.Errors.Count == 0 && parsed.GetResult(LocalOptions.Dir) is { Implicit: false } ? parsed.Layout().Root : null;
+            return await InvokeAsync(parsed);
         }
         catch (OperationCanceledException)
         {
@@ -61,25 +70,13 @@ internal static class ColoctlCommand
             string message = e is CommandException or IOException or UnauthorizedAccessException ? e.Message
                 : traces ? e.ToString()
                 : $"unexpected error: {Cause.Of(e)} (set {TraceVariable}=1 for details)";
-            await Console.Error.WriteLineAsync($"{CalledAs.Command}: {Printable.Of(message)}");
+            await Console.Error.WriteLineAsync($"{CalledAs.Command}: {Printable.Of(QuotedCommands.WithDirectory(message))}");
             return (e as CommandException)?.Code ?? ExitCode.Failed;
         }
     }
 
-    private static async Task<int> ParseAndInvokeAsync(string[] args)
+    private static async Task<int> InvokeAsync(ParseResult parsed)
     {
-        RootCommand root = Create();
-        if (CalledAs.PluginCompletion)
-        {
-            return CompletionCommand.Answer(root, args);
-        }
-
-        if (args is [CompletionCommand.CallBack, ..])
-        {
-            return CompletionCommand.Answer(root, args[1..]);
-        }
-
-        ParseResult parsed = root.Parse(args, Syntax);
         if (SyntaxErrors.Of(parsed) is [_, ..] errors)
         {
             foreach (string message in errors)

@@ -1,6 +1,6 @@
 import { useEffect, useState } from "preact/hooks";
 
-const POLL_MILLISECONDS = 1500;
+export const POLL_MILLISECONDS = 1500;
 
 /** Moves the token out of the address, which a screenshot or a copied link would give away. */
 export function takeToken(): void {

@@ -15,8 +15,9 @@ const TONES: Record<Severity, Tone> = {
 
 export const toneOf = ({ severity }: { severity: Severity }): Tone => TONES[severity];
 
-/** The phase shows neither that reads fail, nor that a third copy is missing. */
-export function stateOf({ phase, damage, severity }: Workload): string {
+/** The phase does not show that a primary is silent, that reads fail, or that a third copy is missing. */
+export function stateOf({ phase, damage, severity, isDown }: Workload): string {
+    if (isDown && !["Faulted", "Deleting"].includes(phase)) return "Down";
     if (damage && !["Faulted", "Deleting"].includes(phase)) return "Damaged";
     return severity === "Reduced" ? "Copy missing" : phase;
 }

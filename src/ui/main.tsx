@@ -1,6 +1,6 @@
 import { type JSX, render } from "preact";
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
-import { takeToken, usePolled } from "./api";
+import { POLL_MILLISECONDS, takeToken, usePolled } from "./api";
 import { span } from "./format";
 import type { Overview } from "./model";
 import { Empty, Message } from "./parts/basics";
@@ -13,17 +13,17 @@ import { Volumes } from "./views/volumes";
 import "@xterm/xterm/css/xterm.css";
 import "./style.css";
 
-/** The server may rest for 10 s between two readings of a large cluster. */
-const OUTDATED_MILLISECONDS = 20000;
-
 const TABS = { "": "Overview", volumes: "Volumes", vms: "VMs", nodes: "Nodes" };
+
+const places = new Map<string, number>();
 
 function App(): JSX.Element {
     const { value: overview, receivedAt = 0, error } = usePolled<Overview>("overview");
     const [tab = "", ...rest] = useRoute().split("/");
     const now = useClock();
     const age = overview ? now - receivedAt + overview.ageMilliseconds : 0;
-    const warning = error ?? overview?.warning ?? (age > OUTDATED_MILLISECONDS ? "the next update is late" : undefined);
+    const isLate = overview && age > overview.validMilliseconds + 2 * POLL_MILLISECONDS;
+    const warning = error ?? overview?.warning ?? (isLate ? "the next update is late" : undefined);
     return (
         <>
             <header>
@@ -74,7 +74,7 @@ function viewOf(overview: Overview, tab: string, id: string, isOutdated: boolean
             return !id ? (
                 <Nodes nodes={nodes} volumes={volumes} namespace={overview.namespace} />
             ) : node ? (
-                <LossPage key={id} node={node} />
+                <LossPage key={id} node={node} overview={overview} isOutdated={isOutdated} />
             ) : (
                 gone
             );
@@ -84,17 +84,21 @@ function viewOf(overview: Overview, tab: string, id: string, isOutdated: boolean
     }
 }
 
-/** A new view gets the focus, because the link that had it may be gone. */
+/** A new view gets the focus, because the link that had it may be gone. A former one gets its place back. */
 function useRoute(): string {
     const [hash, setHash] = useState(location.hash);
     useLayoutEffect(() => {
-        addEventListener("hashchange", () => {
+        history.scrollRestoration = "manual";
+        addEventListener("hashchange", ({ oldURL }) => {
+            places.set(new URL(oldURL).hash, scrollY);
             takeToken();
             setHash(location.hash);
             document.querySelector("main")?.focus({ preventScroll: true });
-            scrollTo(0, 0);
         });
     }, []);
+    useLayoutEffect(() => {
+        scrollTo(0, places.get(hash) ?? 0);
+    }, [hash]);
     return hash.slice(2);
 }
 

@@ -10,7 +10,18 @@ export interface Overview {
     vms: Vm[];
     nodes?: Node[];
     ageMilliseconds: number;
+    validMilliseconds: number;
+    findings: Finding[];
     hiddenClaims: string[];
+}
+
+export interface Finding {
+    check: string;
+    result: "Problem" | "Warning" | "NotChecked" | "Ok";
+    message: string;
+    remedy?: string;
+    command?: string;
+    node?: string;
 }
 
 /** A volume or a VM. */
@@ -22,6 +33,7 @@ export interface Workload {
     severity: Severity;
     message: string;
     warnings: string[];
+    isDown: boolean;
     /** Why reads of a volume fail. */
     damage?: string;
     next: string;
@@ -42,6 +54,9 @@ export interface Vm extends Workload {
     addresses: string[];
     volumes: string[];
     hasScreen: boolean;
+    instance?: number;
+    details: { key: string; value: string }[];
+    migration?: { node: string; ratio?: number; progress?: string };
 }
 
 export interface Copy {
@@ -56,6 +71,7 @@ export interface Copy {
 export interface Action {
     label: string;
     command: string;
+    obstacle?: string;
 }
 
 export interface Node {

@@ -6,7 +6,7 @@ declare module "@novnc/novnc" {
         background: string;
         disconnect(): void;
         focus(): void;
-        sendCtrlAltDel(): void;
+        sendKey(keysym: number, code: string | null, down?: boolean): void;
     }
 }
 

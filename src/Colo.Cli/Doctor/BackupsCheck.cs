@@ -1,23 +1,56 @@
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Doctor;
 
-/// <summary>Reports backups that are damaged or fail, once for each target and cause. It is silent in a cluster without backups.</summary>
+/// <summary>Reports backups that are damaged or fail, once for each target and cause, and volumes without a recent backup.</summary>
 internal static class BackupsCheck
 {
-    public static IEnumerable<Finding> Of(InstalledObjects installation)
+    /// <summary>A weekly schedule stays below this. A schedule that is late reports that itself, after an hour.</summary>
+    private static readonly TimeSpan MaxAge = TimeSpan.FromDays(8);
+
+    public static IEnumerable<Finding> Of(Safety facts, DateTimeOffset now)
     {
         ReplicatedVolumeSnapshot[] all =
-            installation.Served.OrNull?.Contains(ReplicatedVolumeSnapshot.Plural, StringComparer.Ordinal) == true
-                ? [.. installation.Snapshots.Value.Where(one => one.Status is { Backup: not null, Phase: not SnapshotPhase.Deleting })]
-                : [];
+            [.. facts.Snapshots.Value.Where(one => one.Status is { Backup: not null, Phase: not SnapshotPhase.Deleting })];
         IEnumerable<Finding> faults =
             from snapshot in all
             let fault = FaultOf(snapshot.Status!.Backup!)
             where fault is not null
             group (snapshot, fault) by (snapshot.Spec.BackupTarget, fault.Verb, fault.Reason) into alike
             select Describe(alike.First().snapshot, alike.First().fault, others: alike.Count() - 1);
-        return all.Length == 0 ? [] : faults.DefaultIfEmpty(Finding.Ok($"{all.Length} without a known fault"));
+        Finding[] found = [.. faults, .. Ages(facts, all, now)];
+        return found.Length == 0 && all.Length > 0 ? [Finding.Ok($"{all.Length} without a known fault")] : found;
+    }
+
+    /// <summary>A read-only volume is a CD, whose content comes from its source.</summary>
+    private static IEnumerable<Finding> Ages(Safety facts, ReplicatedVolumeSnapshot[] all, DateTimeOffset now)
+    {
+        ILookup<(string, string?), DateTimeOffset?> times = all.Where(one => one.Status!.Backup is { Reference: not null, Damage: null })
+            .ToLookup(one => (one.Metadata.Namespace, one.Spec.Volume), one => one.Status!.Time);
+        (string Label, TimeSpan? Age)[] oldestFirst =
+        [
+            .. from volume in facts.Volumes.Value
+               where CopiesCheck.IsInUse(volume.Metadata) && volume.Spec?.ReadOnly != true
+               let age = now - times[(volume.Metadata.Namespace, volume.Metadata.Name)].Max()
+               orderby age descending
+               select (volume.Label, age),
+        ];
+        if (oldestFirst.Where(one => one.Age is null).ToArray() is [var bare, .. var others])
+        {
+            yield return Finding.Warning($"The volume {bare.Label} has no backup{Checks.Like(others.Length)}.", facts.HowToBackUp);
+        }
+
+        if (oldestFirst.Where(one => one.Age > MaxAge).ToArray() is [var stale, .. var more])
+        {
+            yield return Finding.Warning(
+                $"The volume {stale.Label} has had no backup for {stale.Age!.Value.Days} days{Checks.Like(more.Length)}.",
+                facts.HowToBackUp);
+        }
+        else if (oldestFirst is [{ Age: { } longest }, ..] && oldestFirst.All(one => one.Age is not null))
+        {
+            yield return Finding.Ok($"each volume has a backup of the last {Age.Span(longest)}");
+        }
     }
 
     private static Fault? FaultOf(BackupStatus backup) => backup switch
@@ -32,7 +65,7 @@ internal static class BackupsCheck
     {
         (string space, string name) = (snapshot.Metadata.Namespace, snapshot.Metadata.Name);
         string message = $"The backup of {space}/{name} in {snapshot.Spec.BackupTarget} {fault.Verb} ({fault.Reason})"
-            + $"{(others > 0 ? $", like {others} more" : "")}. {fault.Message}";
+            + $"{Checks.Like(others)}. {fault.Message}";
         string command = $"kubectl -n {space} describe rvsnap {name}";
         string first = fault.Reason == UnreadableBlocks.Reason ? "Overwrite those blocks from the guest. Then take a" : "Take a full";
         return fault.IsLoss

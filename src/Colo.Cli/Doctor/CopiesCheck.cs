@@ -1,17 +1,58 @@
 using Colo.Cli.Installation;
+using Colo.Cli.Output;
 using Colo.Contracts;
 
 namespace Colo.Cli.Doctor;
 
-/// <summary>Names each volume that can fail over, but lacks its third copy. It is silent if there is none.</summary>
+/// <summary>Names the volumes and VMs that are down, or lack their protection. A Standby's own check covers its copies.</summary>
 internal static class CopiesCheck
 {
-    public static IEnumerable<Finding> Of(InstalledObjects installation) =>
-        from volume in DamageCheck.VolumesOf(installation)
-        let missing = MissingCopies.In(volume.Status ?? new())
-        where missing is not null
-        select Finding.Warning(
-            $"The volume {volume.Metadata.Namespace}/{volume.Metadata.Name} can fail over, but has fewer copies than wanted: {missing}.",
-            "Follow the runbook ColoVolumeLacksCopy.",
-            $"{CalledAs.Command} status -n {volume.Metadata.Namespace} {volume.Metadata.Name}");
+    public static IEnumerable<Finding> Of(Safety facts)
+    {
+        Safety.Volume[] volumes = [.. facts.Volumes.Value.Where(volume => IsInUse(volume.Metadata))];
+        IEnumerable<Finding> faults =
+            from volume in volumes
+            let status = volume.Status ?? new()
+            where MissingCopies.In(status) is not null || status.Phase is not (VolumePhase.Protected or VolumePhase.SingleCopy)
+            group (volume, status) by (Severities.IsDown(status), status.Phase) into alike
+            select Describe(alike.First().volume, alike.First().status, Checks.Like(alike.Count() - 1));
+        return volumes.Length == 0 ? [] : faults.DefaultIfEmpty(Finding.Ok("each volume has its copies in sync"));
+    }
+
+    /// <summary>A VM is Protected only while its other node has room for it.</summary>
+    public static IEnumerable<Finding> OfVms(Safety facts)
+    {
+        Safety.Vm[] vms = [.. facts.Vms.Value.Where(vm => IsInUse(vm.Metadata) && vm.Status?.Phase != VmPhase.Stopped)];
+        IEnumerable<Finding> faults =
+            from vm in vms
+            let status = vm.Status ?? new()
+            where status.Phase != VmPhase.Protected
+            group (vm.Metadata, status) by status.Reason into alike
+            select Describe(alike.First().Metadata, alike.First().status, Checks.Like(alike.Count() - 1));
+        return vms.Length == 0 ? [] : faults.DefaultIfEmpty(Finding.Ok("each running VM has room on its other node"));
+    }
+
+    public static bool IsInUse(ObjectMetadata metadata) => metadata.DeletionTimestamp is null && StandbyNotice.Of(metadata) is null;
+
+    private static Finding Describe(Safety.Volume volume, ReplicatedVolumeStatus status, string like)
+    {
+        const string Unprotected = "Follow the runbook ColoVolumeNotProtected.";
+        string command = $"{CalledAs.Command} status -n {volume.Metadata.Namespace} {volume.Metadata.Name}";
+        return MissingCopies.In(status) is { } missing
+            ? Finding.Warning(
+                $"The volume {volume.Label} can fail over, but has fewer copies than wanted{like}: {missing}.",
+                "Follow the runbook ColoVolumeLacksCopy.",
+                command)
+            : Severities.IsDown(status)
+                ? Finding.Problem($"The volume {volume.Label} is down{like}: {status.Message}", Unprotected, command)
+            : Finding.Warning($"The volume {volume.Label} is {status.Phase}{like}: {status.Message}", Unprotected, command);
+    }
+
+    private static Finding Describe(ObjectMetadata vm, VmStatus status, string like)
+    {
+        (string name, string command) = ($"{vm.Namespace}/{vm.Name}", $"{CalledAs.Command} vm status -n {vm.Namespace} {vm.Name}");
+        return Severities.IsDown(status)
+            ? Finding.Problem($"The VM {name} is down{like}. {status.Message}", "Follow the runbook ColoVmDown.", command)
+            : Finding.Warning($"The VM {name} is not Protected{like}. {status.Message}", "Follow the runbook ColoVmNotProtected.", command);
+    }
 }

@@ -1,15 +1,12 @@
 using Colo.Cli.Installation.Cluster;
-using Colo.Cli.Output;
 using Colo.Contracts;
+using static Colo.Cli.Doctor.Checks;
 
 namespace Colo.Cli.Doctor;
 
 /// <summary>The results of all checks. This is the document of `doctor -o json`.</summary>
 internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnlyList<Finding> Findings)
 {
-    /// <summary>A message may quote a log or an Event.</summary>
-    private const int MaxMessageLength = 700;
-
     public static async Task<Diagnosis> OfAsync(ClusterConnection cluster, InstalledObjects installation, CancellationToken token)
     {
         PodAnswers answers = await PodAnswers.CollectAsync(cluster, installation, token);
@@ -49,16 +46,10 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .. OnNodes(AgentChecks.Ports, node => node.PeerPorts()),
             .. OnNodes(AgentChecks.Ports, node => node.OperatorConnection()),
             .. Run("network", checks.ReplicationNetwork),
-            .. OnNodes(AgentChecks.Certificates, node => node.OfAgent(AgentChecks.Certificates)),
-            .. Run(AgentChecks.Certificates, checks.OperatorCertificate),
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.OfAgent(AgentChecks.KubeletDirectory)),
             .. OnNodes(AgentChecks.KubeletDirectory, node => node.Registration()),
-            .. Run("data", () => DamageCheck.Of(installation)),
-            .. Run("copies", () => CopiesCheck.Of(installation)),
-            .. Run("schedules", () => ScheduleCheck.Of(installation)),
-            .. Run("backups", () => BackupsCheck.Of(installation)),
-            .. Run("standby", () => StandbyCheck.OfStandbys(installation)),
-            .. Run("superseded", () => StandbyCheck.OfVolumes(installation)),
+            .. installation.Safety.Judge(OnNodes(AgentChecks.Certificates, node => node.OfAgent(AgentChecks.Certificates))
+                .Concat(Run(AgentChecks.Certificates, checks.OperatorCertificate))),
         ];
 
         IEnumerable<Finding> OnNodes(string name, Func<NodeChecks, IEnumerable<Finding>> check) => Run(name, () => installation
@@ -66,28 +57,4 @@ internal sealed record Diagnosis(string? Namespace, CheckResult Result, IReadOnl
             .SelectMany(pod => Run(name, () => check(new(installation, answers, pod))), (pod, found) => found with { Node = pod.Node() })
             .DefaultIfEmpty(new(CheckResult.NotChecked, "No node has an agent.", NotCheckedException.NeedsRepair)));
     }
-
-    /// <summary>Keeps what the check has found before it needed something that could not be read.</summary>
-    private static IEnumerable<Finding> Run(string name, Func<IEnumerable<Finding>> check)
-    {
-        List<Finding> findings = [];
-        try
-        {
-            foreach (Finding finding in check())
-            {
-                findings.Add(finding);
-            }
-        }
-        catch (NotCheckedException e)
-        {
-            findings.Add(e.Finding);
-        }
-
-        return findings.Select(finding => finding with { Check = name });
-    }
-
-    private static Finding Cleaned(Finding finding) => finding with
-    {
-        Message = Printable.Of(Redaction.OfText(finding.Message).ReplaceLineEndings(" ").Trim(), MaxMessageLength),
-    };
 }

@@ -45,7 +45,8 @@ internal static class DiagnosisText
         {
             CheckResult.Problem => "",
             CheckResult.NotChecked => "\nNo problem of the installation was found, but some checks did not run.\n",
-            _ => $"\nThe installation has no problem. For volumes, run: {CalledAs.Command} status -A\n",
+            CheckResult.Warning => "\nThe installation works, but the warnings need attention.\n",
+            _ => "\nThe installation has no problem.\n",
         });
         return Printable.Of(text.ToString());
     }

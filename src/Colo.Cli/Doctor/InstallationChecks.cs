@@ -1,4 +1,3 @@
-using System.Globalization;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
 using Colo.Contracts;
@@ -192,20 +191,10 @@ internal sealed class InstallationChecks(InstalledObjects installation, PodAnswe
         }
     }
 
-    /// <summary>Uses the metric, so that the doctor never reads a Secret.</summary>
     public IEnumerable<Finding> OperatorCertificate() => Deployment?.Spec.Template.Spec.Flag("--tls-certificate-file").Any() == true
-        ? answers.OperatorMetrics.Values.Select(ExpiryIn)
+        ? answers.OperatorMetrics.Values.Select(metrics => CertificateCheck.ExpiryIn(Workloads.Operator, metrics))
             .DefaultIfEmpty(new(CheckResult.NotChecked, "No ready operator shows its certificate.", NotCheckedException.NeedsRepair))
         : [];
-
-    private static Finding ExpiryIn(Reading<string> metrics)
-    {
-        string? sample = metrics.Value.Split('\n')
-            .FirstOrDefault(line => line.StartsWith("colo_certificate_expiry_timestamp_seconds", StringComparison.Ordinal));
-        return double.TryParse(sample?.Split(' ')[^1], CultureInfo.InvariantCulture, out double seconds) && seconds > 0
-            ? AgentChecks.Expiry("The operator's certificate", DateTime.UnixEpoch.AddSeconds(seconds), DateTime.UtcNow)
-            : throw new NotCheckedException("The operator does not report when its certificate expires.", "Upgrade the chart.");
-    }
 
     private IEnumerable<Finding> DaemonSet(string component)
     {

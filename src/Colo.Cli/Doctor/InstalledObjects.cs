@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
-using Colo.Cli.Standbys;
 using Colo.Contracts;
 using Colo.Kubernetes;
 using k8s.Models;
@@ -50,13 +49,7 @@ internal sealed class InstalledObjects
 
     public required Reading<V1StorageClass[]> Classes { get; init; }
 
-    public required Reading<SnapshotSchedule[]> Schedules { get; init; }
-
-    public required Reading<ReplicatedVolumeSnapshot[]> Snapshots { get; init; }
-
-    public required Reading<DamageCheck.Volume[]> Volumes { get; init; }
-
-    public required Reading<Standby[]> Standbys { get; init; }
+    public required Safety Safety { get; init; }
 
     public bool IsAbsent => Deployments.OrNull?.Any(d => d.Is(Workloads.Operator)) == false
         && DaemonSets.OrNull?.Any(d => d.Is(Workloads.Agent)) == false;
@@ -88,6 +81,7 @@ internal sealed class InstalledObjects
             : throw new CommandException(ExitCode.Usage, $"there are installations in {string.Join(", ", found)}. Choose one with -n");
         ResourceClient<V1Namespace> namespaces = cluster.Of<V1Namespace>(new("", "v1", "namespaces"));
         Reading<V1Node[]> nodes = await All(ResourceTypes.Nodes, new());
+        Reading<string> leader = await Reading.OfAsync(() => LeaderAsync(cluster, Space(), token), token);
         return new()
         {
             KubernetesVersion = (string?)JsonNode.Parse(version)?["gitVersion"] ?? "",
@@ -95,7 +89,7 @@ internal sealed class InstalledObjects
             Deployments = deployments,
             DaemonSets = sets,
             Served = await Reading.OfAsync(() => ServedAsync(cluster, token), token),
-            Leader = await Reading.OfAsync(() => LeaderAsync(cluster, Space(), token), token),
+            Leader = leader,
             Pods = await Inside(ResourceTypes.Pods),
             Warnings = await Inside(ResourceTypes.Events, "type=Warning"),
             Leases = await Inside(ResourceTypes.Leases),
@@ -107,10 +101,16 @@ internal sealed class InstalledObjects
             Drivers = await All<V1CSIDriver>(new(Storage, "v1", "csidrivers"), new()),
             CsiNodes = await All<V1CSINode>(new(Storage, "v1", "csinodes"), new()),
             Classes = await All<V1StorageClass>(new(Storage, "v1", "storageclasses"), new()),
-            Schedules = await All(ScheduleCheck.Type, new()),
-            Snapshots = await All(SnapshotClient.Type, new()),
-            Volumes = await All(DamageCheck.Type, new()),
-            Standbys = await All(StandbyClient.Type, new()),
+            Safety = new(
+                await Reading.OfOursAsync<Safety.Volume>(cluster, ReplicatedVolume.Plural, scope: null, token),
+                await Reading.OfOursAsync<Safety.Vm>(cluster, ProtectedVirtualMachine.Plural, scope: null, token),
+                await Reading.OfOursAsync<SnapshotSchedule>(cluster, SnapshotSchedule.Plural, scope: null, token),
+                await Reading.OfOursAsync<ReplicatedVolumeSnapshot>(cluster, ReplicatedVolumeSnapshot.Plural, scope: null, token),
+                await Reading.OfOursAsync<Standby>(cluster, Standby.Plural, scope: null, token))
+            {
+                OperatorNamespace = space,
+                OperatorRuns = () => leader.Value.Length > 0,
+            },
         };
 
         string Space() => space ?? throw new NotCheckedException("The operator's namespace is unknown.", "Name it with -n.");
@@ -131,7 +131,7 @@ internal sealed class InstalledObjects
     public string? LastWarning(Func<Corev1Event, bool> matches) =>
         Warnings.OrNull?.Where(matches).MaxBy(e => e.LastTimestamp ?? e.EventTime)?.Message;
 
-    private static async Task<T[]> ListAsync<T>(
+    public static async Task<T[]> ListAsync<T>(
         ClusterConnection cluster, ResourceType<T> type, ListOptions options, CancellationToken token)
     {
         ResourceList<T> list = await cluster.Of(type).ListAsync(options, token);

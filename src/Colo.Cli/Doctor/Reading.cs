@@ -24,6 +24,26 @@ internal sealed class Reading<T>(T? value, NotCheckedException? failure)
 
 internal static class Reading
 {
+    public static Reading<T[]> Of<T>(IEnumerable<T> known) => new([.. known], null);
+
+    /// <summary>Lists one of our kinds. A cluster without its CRD has none.</summary>
+    /// <param name="scope">Null: all namespaces.</param>
+    public static Task<Reading<T[]>> OfOursAsync<T>(ClusterConnection cluster, string plural, string? scope, CancellationToken token) =>
+        OfAsync(
+            async () =>
+            {
+                ResourceType<T> type = new(ReplicatedVolume.Group, ReplicatedVolume.Version, plural, VolumeDocument.JsonOptions);
+                try
+                {
+                    return await InstalledObjects.ListAsync(cluster, type, new() { Namespace = scope }, token);
+                }
+                catch (ApiException e) when (e.Kind == ApiErrorKind.NotFound)
+                {
+                    return [];
+                }
+            },
+            token);
+
     /// <param name="token">The user's cancellation. Any other one is a timeout.</param>
     public static async Task<Reading<T>> OfAsync<T>(Func<Task<T>> read, CancellationToken token)
         where T : class

@@ -1,5 +1,4 @@
 using Colo.Contracts;
-using Colo.Kubernetes;
 
 namespace Colo.Cli.Doctor;
 
@@ -9,14 +8,9 @@ internal static class ScheduleCheck
     /// <summary>An operator writes the first status within seconds.</summary>
     private static readonly TimeSpan AnswerTime = TimeSpan.FromMinutes(1);
 
-    public static ResourceType<SnapshotSchedule> Type =>
-        new(ReplicatedVolume.Group, ReplicatedVolume.Version, SnapshotSchedule.Plural, VolumeDocument.JsonOptions);
-
-    public static IEnumerable<Finding> Of(InstalledObjects installation)
+    public static IEnumerable<Finding> Of(Safety facts)
     {
-        SnapshotSchedule[] active = installation.Served.OrNull?.Contains(SnapshotSchedule.Plural, StringComparer.Ordinal) == true
-            ? [.. installation.Schedules.Value.Where(schedule => !schedule.Spec.Suspend)]
-            : [];
+        SnapshotSchedule[] active = [.. facts.Schedules.Value.Where(schedule => !schedule.Spec.Suspend)];
         return active.Length == 0 ? [] : active.Select(FaultOf).OfType<Finding>().DefaultIfEmpty(Finding.Ok($"{active.Length} running"));
     }
 
@@ -31,7 +25,7 @@ internal static class ScheduleCheck
                 $"The schedule {space}/{name} cannot run. {never.Message}",
                 "Remove that cause, or suspend the schedule.",
                 $"kubectl -n {space} edit snapshotschedule {name}"),
-            ({ Status: "False" } or { Reason: "KeepsTooMany" }) and var fault => Finding.Warning(
+            ({ Status: "False" } or { Reason: "KeepsTooMany" or "Late" }) and var fault => Finding.Warning(
                 $"The schedule {space}/{name} reports {fault.Reason}. {fault.Message}",
                 "Remove that cause.",
                 $"kubectl -n {space} describe snapshotschedule {name}"),

@@ -175,9 +175,9 @@ internal static class ImportCommands
 
         (string name, string command) = (vm.Metadata.Name, installation.Mode.Command);
         await VmRevertCommand.FinishAsync(parsed, installation, vm, request.Starts, new() { [SourceAnnotation] = null }, token);
-        Console.WriteLine(request.Starts
+        Console.WriteLine(QuotedCommands.WithDirectory(request.Starts
             ? $"`{command} vm vnc {name}` shows its screen"
-            : $"{installation.NameOf(vm.Metadata.Namespace, name)} is imported. Boot it with `{command} vm start {name}`");
+            : $"{installation.NameOf(vm.Metadata.Namespace, name)} is imported. Boot it with `{command} vm start {name}`"));
     }
 
     /// <summary>A label would also select the volumes that a former VM of this name has left.</summary>

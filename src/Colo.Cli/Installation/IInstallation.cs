@@ -81,6 +81,9 @@ internal interface IVms
     /// <summary>Never changes a recreated VM of the same name.</summary>
     Task<ProtectedVirtualMachine> PatchAsync(ProtectedVirtualMachine vm, JsonObject mergePatch, CancellationToken token);
 
+    /// <summary>Oldest first.</summary>
+    Task<IReadOnlyList<RecordedEvent>> EventsAsync(string @namespace, string name, CancellationToken token);
+
     /// <summary>Connects to the VM's present primary.</summary>
     Task<Stream> ConnectAsync(string @namespace, string name, VmChannel channel, CancellationToken token);
 }

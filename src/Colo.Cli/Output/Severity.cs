@@ -1,4 +1,5 @@
 using Colo.Contracts;
+using Colo.Control;
 
 namespace Colo.Cli.Output;
 
@@ -22,6 +23,14 @@ internal enum Severity
 
 internal static class Severities
 {
+    /// <summary>A volume whose primary is silent stays Degraded until its heartbeat timeout, but serves no request.</summary>
+    public static bool IsDown(ReplicatedVolumeStatus status) => status.Phase == VolumePhase.Faulted
+        || (status is { Phase: VolumePhase.Degraded, Fill: null }
+            && status.Conditions.Any(condition => condition is { Type: ConditionType.Ready, Status: "False" }));
+
+    public static bool IsDown(VmStatus status) =>
+        status.Reason is VmStatusReason.PrimarySilent or VmStatusReason.DiskStalled or VmStatusReason.BackOff;
+
     public static Severity Of(VolumePhase phase) => phase switch
     {
         VolumePhase.Faulted => Severity.Bad,

@@ -35,14 +35,20 @@ internal static class AgentCommands
 
     private static Command Start()
     {
-        Command command = new("start-agent", "Start a node's agent. A former primary rejoins as secondary") { Node };
+        Command command = new("start-agent", "Start a node's agent, or replace a hung one. A former primary rejoins as secondary") { Node };
         command.SetAction(async (parsed, token) =>
         {
             (LocalLayout layout, LocalState state, AgentProcess process) = Find(parsed, parsed.GetValue(Node)!);
             if (process.Pid is { } pid)
             {
-                Console.WriteLine($"the agent of {process.Node} is already running (pid {pid})");
-                return ExitCode.Ok;
+                if (await process.AnswersAsync(token))
+                {
+                    Console.WriteLine($"the agent of {process.Node} is already running (pid {pid})");
+                    return ExitCode.Ok;
+                }
+
+                Console.WriteLine($"the agent of {process.Node} does not answer (pid {pid}), so it is replaced");
+                await process.KillAsync(token);
             }
 
             layout.Create();

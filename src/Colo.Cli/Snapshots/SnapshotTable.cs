@@ -57,7 +57,7 @@ internal static class SnapshotTable
         { Damage: { } damage } => damage.Reason,
         { Reference: null, Reason: { } reason } => reason,
         { Reference: null } upload => string.Create(CultureInfo.InvariantCulture, $"{upload.Percent:0} %"),
-        _ => row.Snapshot.Spec.BackupTarget ?? "",
+        var stored => row.Snapshot.Spec.BackupTarget ?? stored?.Target ?? "",
     };
 
     private static Style StyleOf(SnapshotPhase phase) => new(phase switch

@@ -1,3 +1,5 @@
+using System.Diagnostics;
+using Colo.Cli.Doctor;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
@@ -10,7 +12,15 @@ namespace Colo.Cli.Ui;
 /// <param name="sameCluster">The options that select this cluster.</param>
 internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, string[] sameCluster) : IUiSource
 {
+    /// <summary>Each reading of the certificates calls every pod.</summary>
+    private static readonly TimeSpan CertificateInterval = TimeSpan.FromMinutes(5);
+
     private readonly VolumeClient volumes = new(cluster);
+    private Finding[] certificates = [new(CheckResult.NotChecked, "They are being read.")];
+    private Task<Finding[]>? nextCertificates;
+    private long certificatesAt;
+
+    public string Silence => "the API server answers slowly, or not at all";
 
     public async Task<Overview> ReadAsync(CancellationToken token)
     {
@@ -20,19 +30,65 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         IReadOnlyList<ListedVolume> shown = all is null ? await query.ReadAsync(token) : await query.ReadClaimsAsync(all, token);
         IEnumerable<ProtectedVirtualMachine> visible = await new VmClient(cluster).ListVisibleAsync(token);
         ProtectedVirtualMachine[] vms = [.. visible.Where(vm => query.Scope is null || query.Scope == vm.Metadata.Namespace)];
-        ViewBuilder views = new(vms, (words, space) => [.. words, "-n", space, .. sameCluster]);
+        ViewBuilder views = new(vms, (words, space) => [.. words, "-n", space, .. sameCluster]) { Quoting = InContext };
+        string? warning = await OperatorLease.WarningAsync(cluster, shown, token);
+        Safety safety = await SafetyOfAsync(query, shown, token) with { OperatorRuns = () => warning is null };
         return new(
-            cluster.Context ?? cluster.Server, query.Scope, await OperatorLease.WarningAsync(cluster, shown, token),
+            cluster.Context ?? cluster.Server, query.Scope, warning,
             [.. shown.Select(one => views.Of(one.Volume ?? Unreadable(one), query.Claims.NamespaceOf(one), query.Claims.NameOf(one)))],
             [.. vms.Select(views.Of)],
             (await cluster.TryListAsync(NodeClient.Type, new(), token))?.Select(node => ViewOf(node.Value)).ToArray())
         {
+            Findings = [.. safety.Judge(Certificates()).Select(Checks.Cleaned).Select(InContext)],
             HiddenClaims = all is null ? [.. (await Claims.BoundNamesAsync(cluster, token)).Except(shown.Select(query.Claims.NameOf))] : [],
         };
     }
 
     public async Task<LossSummary> WithoutAsync(string node, CancellationToken token) =>
         (await ClusterForecast.ReadAsync(cluster, await new NodeClient(cluster).ListAsync(null, token), token)).Without(node);
+
+    /// <summary>The snapshots of claims are in the operator's namespace.</summary>
+    private async Task<Safety> SafetyOfAsync(VolumeQuery query, IReadOnlyList<ListedVolume> shown, CancellationToken token)
+    {
+        Reading<ReplicatedVolumeSnapshot[]> snapshots = await SnapshotsAsync(scope: null);
+        HashSet<(string, string?)> own = [.. shown.Select(volume => (volume.Namespace, (string?)volume.Name))];
+        snapshots = query.Scope is null ? snapshots
+            : snapshots.OrNull is { } all ? Reading.Of(all.Where(one => own.Contains((one.Metadata.Namespace, one.Spec.Volume))))
+            : await SnapshotsAsync(query.Scope);
+        return new(
+            Reading.Of(shown.Select(one => FactsOf(one.Volume ?? Unreadable(one), query.Claims, one))),
+            await Reading.OfOursAsync<Safety.Vm>(cluster, ProtectedVirtualMachine.Plural, query.Scope, token),
+            await Reading.OfOursAsync<SnapshotSchedule>(cluster, SnapshotSchedule.Plural, query.Scope, token),
+            snapshots,
+            await Reading.OfOursAsync<Standby>(cluster, Standby.Plural, scope: null, token));
+
+        Task<Reading<ReplicatedVolumeSnapshot[]>> SnapshotsAsync(string? scope) =>
+            Reading.OfOursAsync<ReplicatedVolumeSnapshot>(cluster, ReplicatedVolumeSnapshot.Plural, scope, token);
+    }
+
+    private static Safety.Volume FactsOf(ReplicatedVolume volume, Claims claims, ListedVolume listed) =>
+        new(volume.Metadata, volume.Status, new(volume.Spec.ReadOnly)) { Label = $"{claims.NamespaceOf(listed)}/{claims.NameOf(listed)}" };
+
+    /// <summary>Reads them in the background, so that a silent pod does not delay the overview.</summary>
+    private Finding[] Certificates()
+    {
+        certificates = nextCertificates is { IsCompletedSuccessfully: true } read ? read.Result : certificates;
+        if (nextCertificates is null || (nextCertificates.IsCompleted && Stopwatch.GetElapsedTime(certificatesAt) > CertificateInterval))
+        {
+            nextCertificates = CertificateCheck.OfAllPodsAsync(cluster, CancellationToken.None);
+            certificatesAt = Stopwatch.GetTimestamp();
+        }
+
+        return certificates;
+    }
+
+    private string InContext(string message) => QuotedCommands.With(sameCluster, message);
+
+    private Finding InContext(Finding finding) => finding with
+    {
+        Message = InContext(finding.Message),
+        Command = finding.Command is { } command ? $"{command} {QuotedCommands.Join(sameCluster)}".TrimEnd() : null,
+    };
 
     private NodeView ViewOf(ColoNode node) => new(
         node.Metadata.Name, node.Status.Online, NodesCommand.StateOf(node.Status, pool: null), node.Status.Pools,

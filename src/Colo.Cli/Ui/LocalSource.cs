@@ -1,3 +1,4 @@
+using Colo.Cli.Doctor;
 using Colo.Cli.Installation;
 using Colo.Cli.Installation.Local;
 using Colo.Cli.Nodes;
@@ -13,6 +14,8 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
 {
     private static readonly TimeSpan AgentTimeout = TimeSpan.FromSeconds(1);
 
+    public string Silence => "the control loop does not answer, so no volume fails over. Replace it with `coloctl local up`";
+
     public async Task<Overview> ReadAsync(CancellationToken token)
     {
         (ReplicatedVolume[] volumes, IReadOnlyList<ProtectedVirtualMachine> vms, NodeView[] nodes) = await ReadAllAsync(token);
@@ -20,7 +23,10 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
         return new(
             "this machine", Namespace: null, Warning: null,
             [.. volumes.Select(volume => views.Of(volume, volume.Metadata.Namespace, volume.Metadata.Name))],
-            [.. vms.Select(views.Of)], nodes);
+            [.. vms.Select(views.Of)], nodes)
+        {
+            Findings = [.. SafetyOf(volumes, vms).Judge(certificates: []).Select(Checks.Cleaned)],
+        };
     }
 
     public async Task<LossSummary> WithoutAsync(string node, CancellationToken token)
@@ -30,6 +36,20 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
         return LossSummary.Of(
             LossForecast.Of(node, facts, volumes, vms, controlPlaneStops: null), volume => (volume.Namespace, volume.Name));
     }
+
+    private Safety SafetyOf(ReplicatedVolume[] volumes, IEnumerable<ProtectedVirtualMachine> vms) => new(
+        Reading.Of(volumes.Select(volume => new Safety.Volume(volume.Metadata, volume.Status, new(volume.Spec.ReadOnly)))),
+        Reading.Of(vms.Select(vm => new Safety.Vm(vm.Metadata, vm.Status))),
+        Reading.Of<SnapshotSchedule>([]),
+        Reading.Of(
+            from snapshot in new LocalSnapshotClient(local).Stored
+            where snapshot.IsUsable
+            join volume in volumes on snapshot.VolumeUid equals volume.Metadata.Uid
+            select snapshot.AsObject(volume.Metadata, [])),
+        Reading.Of<Standby>([]))
+    {
+        HowToBackUp = QuotedCommands.WithDirectory("Run `coloctl local backup create VOLUME --to FOLDER --password-file FILE` regularly."),
+    };
 
     private async Task<(ReplicatedVolume[], IReadOnlyList<ProtectedVirtualMachine>, NodeView[])> ReadAllAsync(CancellationToken token) => (
         [.. (await local.Volumes.ListAsync(null, token)).Select(volume => volume.Readable())],

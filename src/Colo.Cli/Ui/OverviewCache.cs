@@ -1,33 +1,69 @@
 using System.Diagnostics;
-using Colo.Contracts;
 
 namespace Colo.Cli.Ui;
 
 /// <summary>Shares one reading among all pages. It reads only on demand, and rests longer the more a reading costs.</summary>
-internal sealed class OverviewCache(IUiSource source) : IDisposable
+/// <param name="timeout">For each reading.</param>
+internal sealed class OverviewCache(IUiSource source, TimeSpan timeout)
 {
     private const int RestPerReadingTime = 4;
 
     private static readonly TimeSpan MaxRest = TimeSpan.FromSeconds(10);
 
-    private readonly SemaphoreSlim turn = new(1, 1);
-    private Overview? latest;
-    private TimeSpan rest;
-    private long readAt;
+    /// <summary>A reading is late if it takes this much more than twice as long as the one before.</summary>
+    private static readonly TimeSpan Tolerance = TimeSpan.FromSeconds(2.5);
+
+    private readonly Lock guard = new();
+    private Task<Reading>? latest;
+    private TimeSpan patience = MaxRest;
+
+    private sealed record Reading(Overview Overview, long ReadAt, TimeSpan Rest);
+
+    /// <summary>Fails as soon as the reading is late, so that the page stops claiming the former state.</summary>
+    public async Task<Overview> GetPromptlyAsync(CancellationToken token)
+    {
+        try
+        {
+            return await GetAsync(token).WaitAsync(patience, token);
+        }
+        catch (TimeoutException)
+        {
+            throw new CommandException(ExitCode.TimedOut, source.Silence);
+        }
+    }
 
     public async Task<Overview> GetAsync(CancellationToken token)
     {
-        using SemaphoreHold held = await SemaphoreHold.TakeAsync(turn, token);
-        if (latest is null || Stopwatch.GetElapsedTime(readAt) >= rest)
+        Task<Reading> shared;
+        lock (guard)
         {
-            long start = Stopwatch.GetTimestamp();
-            latest = await source.ReadAsync(token);
-            readAt = Stopwatch.GetTimestamp();
-            rest = new(Math.Min(MaxRest.Ticks, (Stopwatch.GetElapsedTime(start) * RestPerReadingTime).Ticks));
+            bool isUsable = latest is { IsCompleted: false }
+                || (latest is { IsCompletedSuccessfully: true, Result: var last } && Stopwatch.GetElapsedTime(last.ReadAt) < last.Rest);
+            shared = latest = isUsable ? latest! : Task.Run(ReadAsync, CancellationToken.None);
         }
 
-        return latest with { AgeMilliseconds = Stopwatch.GetElapsedTime(readAt).TotalMilliseconds };
+        (Overview overview, long readAt, TimeSpan rest) = await shared.WaitAsync(token);
+        return overview with
+        {
+            AgeMilliseconds = Stopwatch.GetElapsedTime(readAt).TotalMilliseconds,
+            ValidMilliseconds = (rest + patience).TotalMilliseconds,
+        };
     }
 
-    public void Dispose() => turn.Dispose();
+    private async Task<Reading> ReadAsync()
+    {
+        using CancellationTokenSource limit = new(timeout);
+        long start = Stopwatch.GetTimestamp();
+        try
+        {
+            Overview overview = await source.ReadAsync(limit.Token);
+            TimeSpan took = Stopwatch.GetElapsedTime(start);
+            patience = new TimeSpan(Math.Min(MaxRest.Ticks, (2 * took).Ticks)) + Tolerance;
+            return new(overview, Stopwatch.GetTimestamp(), new(Math.Min(MaxRest.Ticks, (took * RestPerReadingTime).Ticks)));
+        }
+        catch (OperationCanceledException)
+        {
+            throw new CommandException(ExitCode.TimedOut, source.Silence);
+        }
+    }
 }

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics;
 using System.Net;
 using System.Net.WebSockets;
@@ -12,9 +13,15 @@ namespace Colo.Cli.Ui;
 
 /// <summary>The calls of the page. Each can only name an object or a command that the overview lists.</summary>
 /// <param name="timeout">For each reading.</param>
-internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSpan timeout) : IDisposable
+internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSpan timeout)
 {
-    private readonly OverviewCache overview = new(source);
+    /// <summary>Tells a page that it must not connect again. parts/guest.tsx has the same code.</summary>
+    private const WebSocketCloseStatus Displaced = (WebSocketCloseStatus)4000;
+
+    private readonly OverviewCache overview = new(source, timeout);
+
+    /// <summary>The newest session of each VM's console.</summary>
+    private readonly ConcurrentDictionary<string, WebSocket> consoles = new(StringComparer.Ordinal);
 
     private sealed record ActionResult(bool Succeeded, string Output);
 
@@ -22,19 +29,25 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
         limit.CancelAfter(timeout);
-        Overview now = await overview.GetAsync(limit.Token);
+        if (request is { HttpMethod: "GET", Url.AbsolutePath: "/api/overview" })
+        {
+            return await overview.GetPromptlyAsync(token);
+        }
+
+        Overview now = await overview.GetAsync(token);
         string? id = request.QueryString["id"];
         switch (request.HttpMethod, request.Url!.AbsolutePath)
         {
-            case ("GET", "/api/overview"):
-                return now;
             case ("GET", "/api/history"):
                 return await HistoryAsync(installation, Find(now.Volumes, volume => volume.Id == id).Metadata, limit.Token);
+            case ("GET", "/api/vm-history"):
+                ObjectMetadata vm = Find(now.Vms, one => one.Id == id).Metadata;
+                return new History(await EventsAsync(installation.Vms.EventsAsync(vm.Namespace, vm.Name, limit.Token), vm), null);
             case ("GET", "/api/loss"):
                 return await source.WithoutAsync(Find(now.Nodes ?? [], node => node.Name == id).Name, limit.Token);
             case ("POST", "/api/run"):
-                IEnumerable<ActionView> offered = now.Volumes.SelectMany(v => v.Actions).Concat(now.Vms.SelectMany(vm => vm.Actions));
-                return await RunAsync(Find(offered, action => action.Command == id), token);
+                IEnumerable<ActionView> offered = now.Volumes.SelectMany(v => v.Actions).Concat(now.Vms.SelectMany(v => v.Actions));
+                return await RunAsync(Find(offered, action => action.Obstacle is null && action.Command == id), token);
             default:
                 throw new CommandException(ExitCode.Usage, "there is no such call");
         }
@@ -45,13 +58,21 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
     {
         using WebSocket page = (await context.AcceptWebSocketAsync(subProtocol: null)).WebSocket;
         string reason;
+        WebSocketCloseStatus status = WebSocketCloseStatus.NormalClosure;
         try
         {
             VmView vm = Find((await overview.GetAsync(token)).Vms, one => one.Id == context.Request.QueryString["id"]);
             VmChannel channel = context.Request.Url!.AbsolutePath == "/api/screen" ? VmChannel.Vnc : VmChannel.Console;
+            if (channel == VmChannel.Console)
+            {
+                consoles[vm.Id] = page;
+            }
+
             await using Stream guest = await installation.Vms.ConnectAsync(vm.Namespace, vm.Name, channel, token);
             await ByteRelay.JoinAsync(WebSocketStream.Create(page, WebSocketMessageType.Binary), guest, token);
-            reason = SessionEnd.ReasonOf(guest) ?? "";
+            (status, reason) = channel == VmChannel.Console && consoles[vm.Id] != page
+                ? (Displaced, "another tab has opened this console")
+                : (status, SessionEnd.ReasonOf(guest) ?? "");
         }
         catch (Exception e) when (e is CommandException or IOException)
         {
@@ -60,22 +81,22 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
 
         // The frame has room for 123 bytes.
         reason = Encoding.ASCII.GetString([.. Encoding.ASCII.GetBytes(reason).Take(123)]);
-        await page.CloseOutputAsync(WebSocketCloseStatus.NormalClosure, reason, token)
-            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await page.CloseOutputAsync(status, reason, token).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
-
-    public void Dispose() => overview.Dispose();
 
     internal static async Task<History> HistoryAsync(IInstallation installation, ObjectMetadata volume, CancellationToken token)
     {
         (string @namespace, string name) = (volume.Namespace, volume.Name);
-        IReadOnlyList<RecordedEvent>? events = await OptionalAsync(installation.Volumes.EventsAsync(@namespace, name, token));
         IReadOnlyList<SnapshotRow>? snapshots = await OptionalAsync(installation.Snapshots.ListAsync(scope: null, token))
             ?? await OptionalAsync(installation.Snapshots.ListAsync(@namespace, token));
         return new(
-            events?.Where(e => e.IsOf(volume.Uid)).Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message)).ToArray(),
+            await EventsAsync(installation.Volumes.EventsAsync(@namespace, name, token), volume),
             snapshots?.Where(row => row.Key.Namespace == @namespace && row.Snapshot.Spec.Volume == name).Select(SnapshotView.Of).ToArray());
     }
+
+    private static async Task<EventView[]?> EventsAsync(Task<IReadOnlyList<RecordedEvent>> reading, ObjectMetadata owner) =>
+        (await OptionalAsync(reading))?.Where(e => e.IsOf(owner.Uid)).Select(e => new EventView(e.Time, e.IsWarning, e.Reason, e.Message))
+            .ToArray();
 
     private static async Task<T?> OptionalAsync<T>(Task<T> reading)
         where T : class

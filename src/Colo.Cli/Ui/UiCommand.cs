@@ -40,7 +40,7 @@ internal static class UiCommand
 
         // A missing cluster or permission is reported here, like in other commands.
         await source.ReadAsync(token);
-        using UiApi api = new(installation, source, parsed.TimeoutOfReading());
+        UiApi api = new(installation, source, parsed.TimeoutOfReading());
         using UiServer server = new(api, page, port > 0 ? port : FreePort.Find(new HashSet<int>()));
         Console.WriteLine(server.Address);
         await Console.Error.WriteLineAsync("Open this address in a browser. Do not share it: it has your rights. Ctrl-C ends.");

@@ -1,4 +1,6 @@
 using Colo.Cli.Installation;
+using Colo.Cli.Output;
+using Colo.Cli.Vms;
 using Colo.Contracts;
 using Colo.Control;
 
@@ -14,6 +16,9 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
     private readonly ILookup<string, string> vmsByVolume =
         vms.SelectMany(VolumesOf, (vm, volume) => (vm, volume)).ToLookup(pair => pair.volume, pair => pair.vm.Metadata.Name);
 
+    /// <summary>Completes the commands that a message quotes.</summary>
+    public Func<string, string> Quoting { get; init; } = message => message;
+
     public static string IdOf(ObjectMetadata metadata) => $"{metadata.Namespace}/{metadata.Name}";
 
     /// <param name="namespace">That of its claim, if it has one.</param>
@@ -23,30 +28,35 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
         ReplicatedVolumeStatus status = volume.Status ?? new();
         VolumePhase phase = volume.Metadata.DeletionTimestamp is null ? status.Phase : VolumePhase.Deleting;
         string? vm = vmsByVolume[IdOf(volume.Metadata)].FirstOrDefault();
-        List<ActionView> actions = [];
         string? notice = StandbyNotice.Of(volume.Metadata);
-        if (notice is null && phase is VolumePhase.Protected or VolumePhase.SingleCopy or VolumePhase.Degraded or VolumePhase.Syncing)
-        {
-            actions.Add(new("Take a snapshot", complete(["snapshot", "create", name], @namespace)));
-        }
+        bool isDown = Severities.IsDown(status);
+        string? unserved = notice is not null ? "a Standby holds the volume"
+            : isDown || phase is not (VolumePhase.Protected or VolumePhase.SingleCopy or VolumePhase.Degraded or VolumePhase.Syncing)
+                ? "the volume is not served"
+            : null;
+        string? pinned = vm is not null ? "a disk follows its VM" : phase != VolumePhase.Protected ? "no secondary is in sync" : null;
 
-        // A VM's disks follow the VM. With --to, a second click does not switch back.
-        if (phase == VolumePhase.Protected && vm is null)
-        {
-            string[] targets = [.. status.Candidates().Where(node => node != status.NextSecondary).Order(StringComparer.Ordinal)];
-            actions.AddRange(targets.Select(node => new ActionView(
-                targets.Length > 1 ? $"Switch over to {node}" : "Switch over",
-                complete(["switchover", name, $"--to={node}"], @namespace))));
-        }
-
+        // With --to, a second click does not switch back.
+        string[] targets =
+            [.. status.Candidates().Where(node => pinned is null && node != status.NextSecondary).Order(StringComparer.Ordinal)];
+        ActionView[] actions =
+        [
+            new("Take a snapshot", complete(["snapshot", "create", name], @namespace), unserved),
+            .. targets.Select(node => new ActionView(
+                    targets.Length > 1 ? $"Switch over to {node}" : "Switch over",
+                    complete(["switchover", name, $"--to={node}"], @namespace)))
+                .DefaultIfEmpty(new("Switch over", complete(["switchover", name], @namespace), pinned ?? "a copy is moving")),
+        ];
         return new(
-            volume.Metadata, @namespace, name, vm, phase, $"{notice} {MissingCopies.ReasonOf(status)}".TrimStart(),
-            [.. status.Conditions.Where(c => IsRisk(c) || c == StandbyNotice.SupersededIn(status)).Select(c => c.Message)],
+            volume.Metadata, @namespace, name, vm, phase,
+            Quoting($"{notice} {MissingCopies.ReasonOf(status)}{FailedSourceOf(volume)}".TrimStart()),
+            [.. status.Conditions.Where(c => IsRisk(c) || c == StandbyNotice.SupersededIn(status)).Select(c => Quoting(c.Message))],
             (status.Size ?? volume.Spec.Size).Bytes, volume.Spec.StoragePool, CopiesOf(status),
             status.Resync is { } resync ? new(resync.Percent, resync.BytesRemaining.Bytes, resync.EstimatedFinish) : null,
             ActionView.CommandOf(complete(["status", name], @namespace)), actions)
         {
             Damage = DataDamage.FailsReads(status) ? DataDamage.In(status)!.Message : null,
+            IsDown = isDown,
             LacksCopy = MissingCopies.In(status) is not null,
             IsCatchingUp = notice is not null && phase == VolumePhase.Provisioning && status.Fill is { Step: not FillStep.Failed }
                 && (status.SecondaryState == SecondaryState.InSync || volume.Spec.Replicas == 1),
@@ -57,23 +67,42 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
     {
         VmStatus status = vm.Status ?? new();
         string? notice = status.Record.Primary is null ? StandbyNotice.Of(vm.Metadata) : null;
-        List<ActionView> actions = notice is not null ? [] : [vm.ShouldRun ? Action("Stop", "stop") : Action("Start", "start")];
-        if (status.Record.Migration is null && status.Conditions.Any(c => c is { Type: ConditionType.Migratable, Status: "True" }))
-        {
-            actions.Add(Action("Migrate", "migrate"));
-        }
-
+        VolumeCondition? migratable = status.Conditions.FirstOrDefault(c => c.Type == ConditionType.Migratable);
+        string? held = notice is null ? null : "a Standby holds the VM";
+        string? immobile = status.Record.Migration is not null ? "a migration is in progress"
+            : status.Record.Primary is null || migratable is null ? "the VM does not run"
+            : migratable.Status == "True" ? null
+            : migratable.Message;
         return new(
-            IdOf(vm.Metadata), vm.Metadata.Namespace, vm.Metadata.Name, status.Phase, notice ?? status.Message,
-            [.. status.Conditions.Where(IsRisk).Select(c => c.Message)], vm.Spec.Protection.Mode.ToString(), status.Record.Primary?.Node,
-            status.Addresses ?? [], [.. VolumesOf(vm)], status.Record.Machine?.Profile.HasScreen == true, Action("", "status").Command,
-            actions)
+            vm.Metadata, status.Phase, Quoting(notice ?? status.Message),
+            [.. status.Conditions.Where(IsRisk).Select(c => Quoting(c.Message))],
+            vm.Spec.Protection.Mode.ToString(), status.Record.Primary?.Node, status.Addresses ?? [], [.. VolumesOf(vm)],
+            status.Record.Machine?.Profile.HasScreen == true, Action("", "status").Command,
+            [vm.ShouldRun ? Action("Stop", "stop", held) : Action("Start", "start", held), Action("Migrate", "migrate", immobile)])
         {
             IsHeld = notice is not null,
+            IsDown = Severities.IsDown(status),
+            Instance = status.Record.Primary?.Token,
+            Migration = status.Record.Migration is { } migration
+                ? new(migration.Node, status.Migration?.CopiedRatio, status.Migration?.Describe())
+                : null,
+            Details =
+            [
+                .. from row in VmStatusView.Rows(vm)
+                   where row is { Label: not ("State" or "Standby" or "Migration" or "Disks"), Value: [_, ..] }
+                   select KeyValuePair.Create(row.Label, row.Value!),
+            ],
         };
 
-        ActionView Action(string label, string verb) => new(label, complete(["vm", verb, vm.Metadata.Name], vm.Metadata.Namespace));
+        ActionView Action(string label, string verb, string? obstacle = null) =>
+            new(label, complete(["vm", verb, vm.Metadata.Name], vm.Metadata.Namespace), obstacle);
     }
+
+    /// <summary>The user and the query of a URL may be secrets.</summary>
+    private static string FailedSourceOf(ReplicatedVolume volume) =>
+        volume.Status?.Fill?.Step == FillStep.Failed && Uri.TryCreate(volume.Spec.Source.Url, UriKind.Absolute, out Uri? url)
+            ? $" (source: {url.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped)})"
+            : "";
 
     private static bool IsRisk(VolumeCondition condition) =>
         condition.Type is ConditionType.MountDead or ConditionType.BufferFull or ConditionType.DataDamaged or ConditionType.CopiesDiffered

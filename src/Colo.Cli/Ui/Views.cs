@@ -18,6 +18,12 @@ internal sealed record Overview(
     /// <summary>The browser may have another clock, so it gets no time.</summary>
     public double AgeMilliseconds { get; init; }
 
+    /// <summary>The next overview is late if this one is older.</summary>
+    public double ValidMilliseconds { get; init; }
+
+    /// <summary>The results of <see cref="Doctor.Safety"/>.</summary>
+    public IReadOnlyList<Finding> Findings { get; init; } = [];
+
     /// <summary>The user's claims whose volumes they may not read.</summary>
     public IReadOnlyList<string> HiddenClaims { get; init; } = [];
 }
@@ -36,6 +42,8 @@ internal sealed record VolumeView(
     /// <summary>The message of the condition DataDamaged, if reads fail.</summary>
     public string? Damage { get; init; }
 
+    public bool IsDown { get; init; }
+
     /// <summary>It can fail over, but has fewer copies in sync than it wants.</summary>
     [JsonIgnore]
     public bool LacksCopy { get; init; }
@@ -44,7 +52,7 @@ internal sealed record VolumeView(
     [JsonIgnore]
     public bool IsCatchingUp { get; init; }
 
-    public Severity Severity => Damage is not null && Phase != VolumePhase.Deleting ? Severity.Bad
+    public Severity Severity => (IsDown || Damage is not null) && Phase != VolumePhase.Deleting ? Severity.Bad
         : IsCatchingUp ? Severity.Idle
         : LacksCopy && Phase == VolumePhase.Protected ? Severity.Reduced
         : Severities.Of(Phase);
@@ -55,15 +63,35 @@ internal sealed record CopyView(string Node, Role Role, string State, bool Onlin
 internal sealed record ResyncView(double Percent, long RemainingBytes, DateTimeOffset? Finish);
 
 internal sealed record VmView(
-    string Id, string Namespace, string Name, VmPhase Phase, string Message, IReadOnlyList<string> Warnings, string Mode, string? Node,
-    IReadOnlyList<string> Addresses, IReadOnlyList<string> Volumes, bool HasScreen, string Next, IReadOnlyList<ActionView> Actions)
+    [property: JsonIgnore] ObjectMetadata Metadata, VmPhase Phase, string Message, IReadOnlyList<string> Warnings, string Mode,
+    string? Node, IReadOnlyList<string> Addresses, IReadOnlyList<string> Volumes, bool HasScreen, string Next,
+    IReadOnlyList<ActionView> Actions)
 {
+    public string Id => ViewBuilder.IdOf(Metadata);
+
+    public string Namespace => Metadata.Namespace;
+
+    public string Name => Metadata.Name;
+
+    /// <summary>Changes with each QEMU, so that a console connects again.</summary>
+    public long? Instance { get; init; }
+
+    /// <summary>The rows of `vm status`.</summary>
+    public IReadOnlyList<KeyValuePair<string, string>> Details { get; init; } = [];
+
+    public MigrationView? Migration { get; init; }
+
+    public bool IsDown { get; init; }
+
     /// <summary>A Standby keeps it stopped.</summary>
     [JsonIgnore]
     public bool IsHeld { get; init; }
 
-    public Severity Severity => IsHeld ? Severity.Idle : Severities.Of(Phase);
+    public Severity Severity => IsHeld ? Severity.Idle : IsDown ? Severity.Bad : Severities.Of(Phase);
 }
+
+/// <param name="Ratio">The share of the memory that is copied. Null until the copy begins.</param>
+internal sealed record MigrationView(string Node, double? Ratio, string? Progress);
 
 /// <param name="Next">The command for a node that does not answer.</param>
 internal sealed record NodeView(string Name, bool Online, string State, IReadOnlyList<NodePool> Pools, string Next)

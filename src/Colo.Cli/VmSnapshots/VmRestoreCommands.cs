@@ -195,7 +195,8 @@ internal static class VmRestoreCommands
         FillWatch[] fills = [.. vm.VolumeNames().Zip(snapshot.Disks, (name, disk) => Watch(disk.Row, new(space, name)))];
         await FillWatch.UntilAllReadyAsync(fills, parsed.GivenTimeout(), token);
         Console.WriteLine($"{installation.NameOf(space, vm.Metadata.Name)} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
-            + (parsed.GetValue(Start) || vm.Spec.Running ? "" : $". Boot it with `{mode.Command} vm start {vm.Metadata.Name}`"));
+            + (parsed.GetValue(Start) || vm.Spec.Running ? ""
+                : QuotedCommands.WithDirectory($". Boot it with `{mode.Command} vm start {vm.Metadata.Name}`")));
         await VmRevertCommand.FinishAsync(parsed, installation, vm, parsed.GetValue(Start), new() { [SourceAnnotation] = null }, token);
 
         FillWatch Watch(SnapshotRow source, ObjectKey volume) => backups?.Watch(source, volume) ?? FillWatch.Of(installation, volume);

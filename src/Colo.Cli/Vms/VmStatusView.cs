@@ -40,7 +40,7 @@ public static class VmStatusView
         return string.Join("\n" + new string(' ', ValueColumn), lines.Append(text));
     }
 
-    private static IEnumerable<(string Label, string? Value)> Rows(ProtectedVirtualMachine vm)
+    internal static IEnumerable<(string Label, string? Value)> Rows(ProtectedVirtualMachine vm)
     {
         (VmSpec spec, VmStatus status) = (vm.Spec, vm.Status ?? new());
         VmRecord record = status.Record;

@@ -402,7 +402,9 @@ public static partial class VmPlanner
         string node = record.Primary!.Node;
         return record.Failover is { } failover ? FailingOver(failover)
             : record.Primary.Stage == InstanceStage.Launching || (seen.Answers && seen.State is VmState.Idle or VmState.Starting)
-                ? new(VmPhase.Starting, new(VmStatusReason.Starting, $"Starting on {node}{Detail(seen.Hosted?.Message)}"))
+                ? new(VmPhase.Starting, new(VmStatusReason.Starting, seen.AgentSilentFor > TimeSpan.Zero
+                    ? $"The VM cannot start, because {node} does not answer. It waits for that node, or for a failover of its disks"
+                    : $"Starting on {node}{Detail(seen.Hosted?.Message)}"))
             : !seen.Answers ? NotProtected(VmStatusReason.PrimarySilent, $"the keeper of the VM on {node} does not answer")
             : input.StalledDisk is { } disk
                 ? NotProtected(

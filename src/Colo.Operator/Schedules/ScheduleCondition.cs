@@ -9,6 +9,9 @@ internal static class ScheduleCondition
     private const string BothDays = "spec.cron restricts the day of the month and the day of the week. A day must match both, "
         + "unlike in a CronJob. To run if either matches, create two schedules";
 
+    /// <summary>The same as in the alert ColoBackupLate.</summary>
+    private static readonly TimeSpan LateAfter = TimeSpan.FromHours(1);
+
     public static VolumeCondition NotReady(string reason, string message) =>
         new() { Type = ConditionType.Ready, Status = "False", Reason = reason, Message = message };
 
@@ -24,7 +27,9 @@ internal static class ScheduleCondition
             {
                 Type = ConditionType.Ready,
                 Status = "True",
-                Reason = exceeded is null ? ScheduleReason.Scheduled : ScheduleReason.KeepsTooMany,
+                Reason = exceeded is not null ? ScheduleReason.KeepsTooMany
+                    : LateOne(input, now) is null ? ScheduleReason.Scheduled
+                    : ScheduleReason.Late,
                 Message = $"Selected {(input.Spec.Vms is null ? "claims" : "VMs")}: {input.Claims.Count}",
             };
         string message = Warnings(input, exceeded, now).Aggregate(state.Message, (text, warning) => $"{text.TrimEnd('.')}. {warning}.");
@@ -41,6 +46,11 @@ internal static class ScheduleCondition
                 : "spec.className to a class with keepLocal: \"false\"";
             yield return $"spec.keep keeps too many snapshots. The volume of the {kind} {claim} holds at most {maxCount}, including the "
                 + $"next run's. Keep fewer, or set {remedy}";
+        }
+
+        if (LateOne(input, now) is { } late)
+        {
+            yield return $"{late.Name} was due over an hour ago, and is not ready";
         }
 
         if (input.Timetable.RestrictsBothDays)
@@ -60,6 +70,9 @@ internal static class ScheduleCondition
                 + "Check the clock of the operator's node, and delete those that you do not need";
         }
     }
+
+    private static ScheduledSnapshot? LateOne(ScheduleInput input, DateTimeOffset now) =>
+        SchedulePlanner.Awaited(input).FirstOrDefault(snapshot => now - snapshot.Due > LateAfter);
 
     private static string? ImpossibleValue(ClaimSelector selector) => (selector.MatchLabels?.Values ?? [])
         .Concat((selector.MatchExpressions ?? []).SelectMany(rule => rule.Values ?? []))

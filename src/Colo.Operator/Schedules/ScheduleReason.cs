@@ -32,4 +32,7 @@ internal static class ScheduleReason
 
     /// <summary>A snapshot reports an error.</summary>
     public const string SnapshotFailed = "SnapshotFailed";
+
+    /// <summary>The schedule runs, but a run has had no ready snapshot for an hour.</summary>
+    public const string Late = "Late";
 }

@@ -23,7 +23,7 @@ internal sealed partial class ConsoleHistory(string qemuDirectory)
     /// <summary>The bytes with which a session begins.</summary>
     public byte[] Replay()
     {
-        byte[] present = QemuProcess.ReadLastBytes(log, ShownLogBytes);
+        byte[] present = PlainEndOfLog(ShownLogBytes);
         return Former() is [_, ..] former
             ? [.. "--- Before this boot ---\r\n"u8, .. former, .. "\r\n--- This boot ---\r\n"u8, .. present]
             : present;
@@ -73,9 +73,11 @@ internal sealed partial class ConsoleHistory(string qemuDirectory)
     {
         long length = LogBytes();
         int added = (int)Math.Min(length < keptLogBytes ? length : length - keptLogBytes, KeeperMessage.MaxConsoleBytes);
-        string text = EscapeSequence().Replace(Encoding.Latin1.GetString(QemuProcess.ReadLastBytes(log, added)), "");
-        return [.. Former().Concat(Encoding.Latin1.GetBytes(text)).TakeLast(KeeperMessage.MaxConsoleBytes)];
+        return [.. Former().Concat(PlainEndOfLog(added)).TakeLast(KeeperMessage.MaxConsoleBytes)];
     }
+
+    private byte[] PlainEndOfLog(int bytes) =>
+        Encoding.Latin1.GetBytes(EscapeSequence().Replace(Encoding.Latin1.GetString(QemuProcess.ReadLastBytes(log, bytes)), ""));
 
     private void TryStore(byte[] history)
     {
@@ -90,6 +92,7 @@ internal sealed partial class ConsoleHistory(string qemuDirectory)
     }
 
     /// <summary>A replayed one would clear the user's screen, or make the terminal type its answer into the guest.</summary>
-    [GeneratedRegex(@"\e(\[[0-?]{0,32}[@-~])?", RegexOptions.ExplicitCapture, matchTimeoutMilliseconds: -1)]
+    /// <remarks>A terminal also answers ENQ, and takes the C1 controls of UTF-8 for the start of a sequence.</remarks>
+    [GeneratedRegex(@"\e(\[[0-?]{0,32}[ -/]?[@-~])?|\x05|\xc2[\x80-\x9f]", RegexOptions.ExplicitCapture, matchTimeoutMilliseconds: -1)]
     private static partial Regex EscapeSequence();
 }

@@ -32,7 +32,7 @@ export function Heading({ workload, kind }: { workload: Workload; kind: string }
             </div>
             <div class="buttons">
                 {workload.actions.map((action) => (
-                    <button type="button" key={action.label} onClick={() => setChosen(action)}>
+                    <button type="button" key={action.label} disabled={Boolean(action.obstacle)} onClick={() => setChosen(action)}>
                         {action.label}
                     </button>
                 ))}
@@ -43,6 +43,13 @@ export function Heading({ workload, kind }: { workload: Workload; kind: string }
                         <Message text={text} />
                     </p>
                 ))}
+                {workload.actions
+                    .filter((action) => action.obstacle)
+                    .map(({ label, obstacle }) => (
+                        <p key={label} class="muted">
+                            <Message text={`“${label}” is not available: ${obstacle}`} />
+                        </p>
+                    ))}
                 {needsAttention(workload) && <Command text={workload.next} />}
             </div>
             {chosen && <Confirmation action={chosen} name={workload.name} onClose={() => setChosen(undefined)} />}
@@ -81,11 +88,10 @@ function Confirmation({ action, name, onClose }: { action: Action; name: string;
                 <button type="button" onClick={() => dialog.current?.close()}>
                     {state ? "Close" : "Cancel"}
                 </button>
-                {!state && (
-                    <button type="button" class="primary" onClick={run}>
-                        Run
-                    </button>
-                )}
+                {/* It keeps its place, so that the second click of a double-click does not hit Close. */}
+                <button type="button" class="primary" disabled={state !== undefined} onClick={run}>
+                    Run
+                </button>
             </div>
         </dialog>
     );

@@ -1,14 +1,27 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useState } from "preact/hooks";
-import { sentence } from "../format";
+import { ago, sentence, words } from "../format";
 import type { Tone } from "../health";
 
 const PAGE_ROWS = 100;
 
+const remembered = new Map<string, unknown>();
+
+/** A state that is still there when the user returns to this view. */
+export function useRemembered<T>(name: string, initial: T): [T, (value: T) => void] {
+    const [key] = useState(`${location.hash} ${name}`);
+    const [value, setValue] = useState((remembered.get(key) ?? initial) as T);
+    const change = (next: T): void => {
+        remembered.set(key, next);
+        setValue(next);
+    };
+    return [value, change];
+}
+
 export const linkTo = (kind: "volumes" | "vms" | "nodes", id: string): string => `#/${kind}/${id}`;
 
 export function Badge({ text, tone = "warn" }: { text: string; tone?: Tone }): JSX.Element {
-    return <span class={`badge ${tone}`}>{text}</span>;
+    return <span class={`badge ${tone}`}>{words(text)}</span>;
 }
 
 /** Shows the commands that a message quotes as code. */
@@ -43,6 +56,14 @@ export function Empty({ children }: { children: ComponentChildren }): JSX.Elemen
     return <p class="empty">{children}</p>;
 }
 
+export function Time({ time }: { time: string }): JSX.Element {
+    return (
+        <time dateTime={time} title={new Date(time).toLocaleString()}>
+            {ago(time)}
+        </time>
+    );
+}
+
 interface TableProps<T> {
     rows: T[];
     keyOf: (row: T, index: number) => string;
@@ -51,7 +72,7 @@ interface TableProps<T> {
 
 /** Shows a hundred rows at first, so that thousands do not slow the page. */
 export function Table<T>({ rows, keyOf, columns }: TableProps<T>): JSX.Element {
-    const [shown, setShown] = useState(PAGE_ROWS);
+    const [shown, setShown] = useRemembered(Object.keys(columns).join(), PAGE_ROWS);
     return (
         <div class="card table">
             <table>

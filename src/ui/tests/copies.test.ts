@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { act, Site, volume } from "./site.ts";
+import { act, IN_SYNC, Site, volume } from "./site.ts";
 
 const site = new Site();
 before(() => site.start({ ...volume("db"), spec: { size: "32Mi", replicas: 3 } }));
@@ -15,7 +15,7 @@ test("a missing third copy is shown apart from a volume that cannot fail over", 
     assert.equal(await details.locator(".copy").count(), 3);
     await details.close();
     const page = await site.open();
-    await page.getByRole("heading", { name: "Everything is safe" }).waitFor();
+    await page.getByRole("heading", { name: IN_SYNC }).waitFor();
 
     await site.local("stop-agent", currentSecondary, "--kill");
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { type OutgoingHttpHeaders, request } from "node:http";
 import { after, before, test } from "node:test";
-import { run, Site, volume } from "./site.ts";
+import { IN_SYNC, run, Site, volume } from "./site.ts";
 
 const site = new Site();
 before(() => site.start(volume("db")));
@@ -56,5 +56,5 @@ test("the token leaves the address bar", async () => {
     const page = await site.open();
     await page.goto(site.address);
     await page.waitForURL((url) => url.hash === "#/");
-    await page.getByRole("heading", { name: "Everything is safe" }).waitFor();
+    await page.getByRole("heading", { name: IN_SYNC }).waitFor();
 });

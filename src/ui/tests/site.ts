@@ -3,11 +3,12 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { type Browser, chromium, type Page } from "playwright-core";
+import type { Overview } from "../model.ts";
 
 export const repository = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -26,6 +27,21 @@ export const volume = (name: string, size = "32Mi"): object => ({
     metadata: { name },
     spec: { size },
 });
+
+/** The headline if only the backups are missing. */
+export const IN_SYNC = "Backups need attention";
+
+export const headline = (page: Page, name: string | RegExp) => page.getByRole("heading", { name }).waitFor();
+
+/** Changes the real answer before the page gets it. */
+export const changing = (change: (overview: Overview) => void) => (page: Page) =>
+    page.route("**/api/overview*", async (route) => {
+        const response = await route.fetch();
+        if (!response.ok()) return route.fulfill({ response });
+        const json = await response.json();
+        change(json);
+        await route.fulfill({ json });
+    });
 
 /** Two real agents, `coloctl local ui`, and Chromium. */
 export class Site {
@@ -59,6 +75,28 @@ export class Site {
         return run(coloctl, "local", ...args, "--dir", this.state);
     }
 
+    /** Runs a command as a user would paste it. */
+    paste(command: string): Promise<string> {
+        return run("sh", "-c", `PATH=${dirname(coloctl)}:$PATH; ${command}`);
+    }
+
+    /** A Linux guest in the VM erp. */
+    async startVm(): Promise<void> {
+        process.env.COLO_QEMU = await run(join(repository, "eng/qemu.sh"));
+        await this.start(volume("boot"), volume("data"));
+        await run(join(repository, "eng/vm-guest/make.sh"), this.folder);
+        for (const disk of ["boot", "data"]) {
+            const { endpoint } = await this.status("status", disk);
+            await run("qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", join(this.folder, `${disk}.img`), endpoint.uri);
+        }
+        await this.apply(["vm", "up"], {
+            apiVersion: "colo.dev/v1alpha1",
+            kind: "ProtectedVirtualMachine",
+            metadata: { name: "erp" },
+            spec: { memory: "128Mi", hardwareVersion: 2, disks: ["boot", "data"].map((name) => ({ name, volume: name })) },
+        });
+    }
+
     async status(...args: string[]): Promise<Record<string, string> & { endpoint: { uri: string } }> {
         return JSON.parse(await this.local(...args, "-o", "json")).status;
     }
@@ -79,9 +117,21 @@ export class Site {
         return page;
     }
 
-    private get state(): string {
+    get state(): string {
         return join(this.folder, "state");
     }
+}
+
+/** Types a command into the console until it prints the answer, because the guest ignores keys until it has booted. */
+export async function ask(page: Page, command: string, answer: string): Promise<void> {
+    const rows = page.locator(".xterm-rows");
+    for (let tries = 0; tries < 30; tries++) {
+        await page.keyboard.press("Control+u");
+        await page.keyboard.type(`\n${command}\n`);
+        const seen = rows.getByText(answer).first().waitFor({ timeout: 2000 });
+        if (await seen.then(() => true).catch(() => false)) return;
+    }
+    throw new Error(`the guest does not print ${answer}: ${await rows.innerText()}`);
 }
 
 /** Confirms an action, and returns the command that the dialog has shown. */

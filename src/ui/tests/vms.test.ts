@@ -1,49 +1,23 @@
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { act, repository, run, Site, volume } from "./site.ts";
+import { act, ask, Site } from "./site.ts";
 
 const site = new Site();
-before(async () => {
-    process.env.COLO_QEMU = await run(join(repository, "eng/qemu.sh"));
-    await site.start(volume("boot"), volume("data"));
-    await run(join(repository, "eng/vm-guest/make.sh"), site.folder);
-    for (const disk of ["boot", "data"]) {
-        const { endpoint } = await site.status("status", disk);
-        await run("qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", join(site.folder, `${disk}.img`), endpoint.uri);
-    }
-    await site.apply(["vm", "up"], {
-        apiVersion: "colo.dev/v1alpha1",
-        kind: "ProtectedVirtualMachine",
-        metadata: { name: "erp" },
-        spec: { memory: "128Mi", hardwareVersion: 2, disks: ["boot", "data"].map((name) => ({ name, volume: name })) },
-    });
-});
+before(() => site.startVm());
 after(() => site.stop());
 
 test("the console takes keys, keeps the guest's markup as text, and follows a migration", async () => {
     const page = await site.open("/vms/default/erp");
     const rows = page.locator(".xterm-rows");
-
-    // The guest ignores keys until it has booted.
-    const ask = async (command: string, answer: string) => {
-        for (let tries = 0; tries < 30; tries++) {
-            await page.keyboard.press("Control+u");
-            await page.keyboard.type(`\n${command}\n`);
-            const seen = rows.getByText(answer).first().waitFor({ timeout: 2000 });
-            if (await seen.then(() => true).catch(() => false)) return;
-        }
-        assert.fail(`the guest does not print ${answer}: ${await rows.innerText()}`);
-    };
     await page.getByRole("button", { name: "Open the console" }).click();
-    await ask("N=6; echo \\<img class=injected\\>$((N * 7))", "<img class=injected>42");
+    await ask(page, "N=6; echo \\<img class=injected\\>$((N * 7))", "<img class=injected>42");
     assert.equal(await page.locator(".injected").count(), 0);
 
     const { currentPrimary: before } = await site.status("status", "boot");
     assert.match(await act(page, "Migrate"), /^coloctl local vm migrate erp /);
     assert.notEqual((await site.status("status", "boot")).currentPrimary, before);
     await page.locator(".guest").click();
-    await ask("echo kept $((N * 8))", "kept 48");
+    await ask(page, "echo kept $((N * 8))", "kept 48");
 
     await page.keyboard.press("Control+]");
     await rows.waitFor({ state: "detached" });

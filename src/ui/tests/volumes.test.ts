@@ -1,22 +1,10 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import type { Page } from "playwright-core";
-import type { Overview } from "../model.ts";
-import { act, Site, volume } from "./site.ts";
+import { act, changing, headline, IN_SYNC, Site, volume } from "./site.ts";
 
 const site = new Site();
 before(() => site.start(volume("db"), volume("logs")));
 after(() => site.stop());
-
-const headline = (page: Page, name: string | RegExp) => page.getByRole("heading", { name }).waitFor();
-
-/** Changes the real answer before the page gets it. */
-const changing = (change: (overview: Overview) => void) => (page: Page) =>
-    page.route("**/api/overview*", async (route) => {
-        const json = await (await route.fetch()).json();
-        change(json);
-        await route.fulfill({ json });
-    });
 
 test("the forecast for a node comes true when it is killed, and the first screen's command repairs it", async () => {
     const { currentPrimary: node = "", currentSecondary: other = "" } = await site.status("status", "db");
@@ -24,7 +12,7 @@ test("the forecast for a node comes true when it is killed, and the first screen
     assert.match(await forecast.getByRole("row", { name: /^db / }).innerText(), new RegExp(`Fails over\\s+${other}`));
     await forecast.close();
     const page = await site.open();
-    await headline(page, "Everything is safe");
+    await headline(page, IN_SYNC);
 
     await site.local("stop-agent", node, "--kill");
 
@@ -40,7 +28,7 @@ test("the forecast for a node comes true when it is killed, and the first screen
         .locator("code")
         .innerText();
     await site.local(...next.split(" ").slice(2, -1));
-    await headline(page, "Everything is safe");
+    await headline(page, IN_SYNC);
     await page.close();
 });
 
@@ -59,7 +47,7 @@ test("a snapshot and a switchover run the commands that they show", async () => 
 
 test("the keyboard alone opens a volume and cancels an action", async () => {
     const page = await site.open();
-    await headline(page, "Everything is safe");
+    await headline(page, IN_SYNC);
     for (const text of ["Volumes", "db", "Take a snapshot"]) {
         await page.getByText(text, { exact: true }).first().waitFor();
         for (let presses = 0; (await page.evaluate("document.activeElement.textContent")) !== text; presses++) {
@@ -129,9 +117,9 @@ test("a Protected volume whose reads fail is not called safe", async () => {
     await page.close();
 });
 
-test("without its command, the page says that it is old, and no longer that all is safe", async () => {
+test("without its command, the page says that it is old, and claims nothing", async () => {
     const page = await site.open();
-    await headline(page, "Everything is safe");
+    await headline(page, IN_SYNC);
 
     site.server?.kill();
 

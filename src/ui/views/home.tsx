@@ -1,11 +1,13 @@
 import type { JSX } from "preact";
 import { count } from "../format";
 import { faultOfNode, needsAttention, stateOf, type Tone, toneOf, worstFirst } from "../health";
-import type { Overview, Workload } from "../model";
+import type { Finding, Overview, Workload } from "../model";
 import { Badge, Command, Empty, linkTo, Message, Section } from "../parts/basics";
+import { CHECKS, Checks } from "./checks";
 import { NodeCards } from "./nodes";
 
 const MAX_LISTED = 8;
+const COPIES = "Each volume has all its copies in sync.";
 const TIME = /\d\d:\d\d:\d\d/g;
 
 type Verdict = [tone: Tone, headline: string, detail?: string];
@@ -22,6 +24,13 @@ interface Problem {
 
 /** The first screen. With outdated data, it claims nothing. */
 export function Home({ overview, isOutdated }: { overview: Overview; isOutdated: boolean }): JSX.Element {
+    if (isOutdated) {
+        return (
+            <div class="card verdict idle">
+                <h1 aria-live="polite">The present state is unknown</h1>
+            </div>
+        );
+    }
     const volumes = worstFirst(overview.volumes.filter(needsAttention));
     const vms = worstFirst(overview.vms.filter(needsAttention));
     const nodes = (overview.nodes ?? []).flatMap((node): Problem[] => {
@@ -29,9 +38,7 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
         return message ? [{ link: linkTo("nodes", node.name), name: node.name, badge, tone: "bad", message, next: node.next }] : [];
     });
     const risks = grouped([...risksOf("volumes", overview.volumes), ...risksOf("vms", overview.vms)]);
-    const [tone, headline, detail]: Verdict = isOutdated
-        ? ["idle", "The present state is unknown"]
-        : verdictOf(overview, volumes, vms, nodes.length + risks.length);
+    const [tone, headline, detail] = verdictOf(overview, volumes, vms, nodes.length + risks.length);
     return (
         <>
             <div class={`card verdict ${tone}`}>
@@ -51,6 +58,7 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
             <Problems title="VMs" all="#/vms" problems={vms.map((vm) => problemOf("vms", vm))} />
             <Problems title="Volumes" all="#/volumes" problems={grouped(volumes.map((volume) => problemOf("volumes", volume)))} />
             <Problems title="Risks" all="#/volumes" problems={risks} />
+            <Checks findings={overview.findings} />
             {overview.hiddenClaims.length > 0 && (
                 <Section title="Claims">
                     <Empty>Only an administrator can read the state of these bound claims: {overview.hiddenClaims.join(", ")}.</Empty>
@@ -68,19 +76,33 @@ export function Home({ overview, isOutdated }: { overview: Overview; isOutdated:
 function verdictOf(overview: Overview, volumes: Workload[], vms: Workload[], otherProblems: number): Verdict {
     const down = volumes.filter((volume) => volume.severity === "Bad" && stateOf(volume) !== "Damaged").length;
     const reduced = volumes.filter((volume) => volume.severity === "Reduced").length;
-    const others = namesOf(volumes.length - down - reduced, vms.length);
-    if (down > 0) return ["bad", `${namesOf(down, 0)} down`, others && `Besides, ${others} not Protected.`];
+    const downVms = vms.filter((vm) => vm.isDown).length;
+    const others = namesOf(volumes.length - down - reduced, vms.length - downVms);
+    if (down + downVms > 0) return ["bad", `${namesOf(down, downVms)} down`, others && `Besides, ${others} not Protected.`];
     const damaged = volumes.filter((volume) => stateOf(volume) === "Damaged").length;
     if (damaged > 0) return ["bad", `${namesOf(damaged, 0)} damaged`, "Some blocks have no good copy, so reads of them fail."];
     if (others) return ["warn", `${others} not Protected`];
     if (reduced > 0) return ["warn", `${namesOf(reduced, 0)} missing a copy`, "A failover is still possible."];
+    const faults = titlesOf(overview.findings, "Problem", "Warning");
+    const isBad = overview.findings.some((finding) => finding.result === "Problem");
+    if (faults) return [isBad ? "bad" : "warn", `${faults} need attention`, overview.volumes.length > 0 ? COPIES : undefined];
     if (otherProblems > 0) return ["warn", `${count(otherProblems, "risk")} to look at`];
     if (overview.hiddenClaims.length > 0) return ["idle", `You may not read the state of ${count(overview.hiddenClaims.length, "claim")}`];
     if (overview.volumes.length === 0)
         return ["idle", overview.namespace ? `There is no volume in ${overview.namespace}` : "There is no volume yet"];
+    const unchecked = titlesOf(overview.findings, "NotChecked");
+    if (unchecked) return ["idle", "No problem was found, but some checks did not run", `${unchecked} are unchecked.`];
     const single = overview.volumes.filter((volume) => volume.phase === "SingleCopy").length;
-    const copies = single ? `${namesOf(single, 0)} specified with a single copy.` : "Each volume has all its copies in sync.";
-    return ["good", single ? "Everything is as specified" : "Everything is safe", `${copies} Backups are not checked here.`];
+    return single
+        ? ["good", "Everything is as specified", `${namesOf(single, 0)} specified with a single copy.`]
+        : ["good", "Everything is safe", "Each volume has all its copies in sync, and a recent backup."];
+}
+
+/** Such as "Backups and schedules". It is empty for none. */
+function titlesOf(findings: Finding[], ...results: Finding["result"][]): string {
+    const checks = new Set(findings.filter((finding) => results.includes(finding.result)).map((finding) => finding.check));
+    const titles = [...checks].map((check) => CHECKS[check] ?? check);
+    return new Intl.ListFormat("en").format(titles.map((title, at) => (at ? title.replace(/^./, (first) => first.toLowerCase()) : title)));
 }
 
 /** Such as "2 volumes and 1 VM are". It is empty for none. */

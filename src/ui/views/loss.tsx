@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { usePolled } from "../api";
 import { count } from "../format";
 import type { Tone } from "../health";
-import type { Loss, LossItem, Node } from "../model";
+import type { Loss, LossItem, Node, Overview } from "../model";
 import { Badge, Empty, Message, Table } from "../parts/basics";
 
 /** Each forecast reads all volumes. */
@@ -16,16 +16,22 @@ const OUTCOMES: Record<LossItem["outcome"], [string, Tone]> = {
     Continues: ["Continues", "good"],
 };
 
-export function LossPage({ node }: { node: Node }): JSX.Element {
-    const { value: loss, error } = usePolled<Loss>("loss", node.name, LOSS_MILLISECONDS);
+export function LossPage({ node, overview, isOutdated }: { node: Node; overview: Overview; isOutdated: boolean }): JSX.Element {
+    // A forecast holds only for the state from which it was made, so each change discards it.
+    const state = [...(overview.nodes ?? []).map((one) => one.state), ...[...overview.volumes, ...overview.vms].map((one) => one.severity)];
     return (
         <>
             <div class="heading">
                 <h1>{node.online ? `What if ${node.name} dies?` : `What if ${node.name} stays away?`}</h1>
             </div>
-            {loss && !error ? <Forecast loss={loss} /> : <Empty>{error ? <Message text={error} /> : "Loading…"}</Empty>}
+            {isOutdated ? <Empty>The present state is unknown.</Empty> : <PolledForecast key={state.join()} node={node.name} />}
         </>
     );
+}
+
+function PolledForecast({ node }: { node: string }): JSX.Element {
+    const { value: loss, error } = usePolled<Loss>("loss", node, LOSS_MILLISECONDS);
+    return loss && !error ? <Forecast loss={loss} /> : <Empty>{error ? <Message text={error} /> : "Loading…"}</Empty>;
 }
 
 function Forecast({ loss }: { loss: Loss }): JSX.Element {

@@ -1,17 +1,18 @@
 import type { JSX } from "preact";
 import { count } from "../format";
-import { toneOf, worstFirst } from "../health";
+import { stateOf, toneOf, worstFirst } from "../health";
 import type { Vm, Volume } from "../model";
 import { Heading } from "../parts/actions";
 import { Badge, Empty, linkTo, Section, Table } from "../parts/basics";
 import { Guest } from "../parts/guest";
+import { Events, useHistory } from "../parts/history";
 import { VolumeTable } from "./volumes";
 
 export function Vms({ vms }: { vms: Vm[] }): JSX.Element {
     const columns: Record<string, (vm: Vm) => JSX.Element | string> = {
         Name: (vm) => <a href={linkTo("vms", vm.id)}>{vm.name}</a>,
+        Phase: (vm) => <Badge text={stateOf(vm)} tone={toneOf(vm)} />,
         Namespace: (vm) => vm.namespace,
-        Phase: (vm) => <Badge text={vm.phase} tone={toneOf(vm)} />,
         Mode: (vm) => vm.mode,
         Node: (vm) => vm.node ?? "–",
         Addresses: (vm) => vm.addresses.join(", ") || "–",
@@ -27,13 +28,33 @@ export function Vms({ vms }: { vms: Vm[] }): JSX.Element {
 }
 
 export function VmPage({ vm, volumes }: { vm: Vm; volumes: Volume[] }): JSX.Element {
+    const history = useHistory("vm-history", vm.id);
     return (
         <>
             <Heading workload={vm} kind={"VM"} />
-            <Section title="Guest">{vm.node ? <Guest vm={vm} /> : <Empty>It does not run.</Empty>}</Section>
+            {vm.migration && (
+                <label class="resync">
+                    <progress value={vm.migration.ratio} />
+                    Migration to {vm.migration.node}: {vm.migration.progress ?? "QEMU starts there"}
+                </label>
+            )}
+            <Section title="Guest">
+                <Guest vm={vm} />
+            </Section>
+            <Section title="Details">
+                <dl class="card details">
+                    {vm.details.map(({ key, value }) => (
+                        <div key={key}>
+                            <dt class="muted">{key}</dt>
+                            <dd>{value}</dd>
+                        </div>
+                    ))}
+                </dl>
+            </Section>
             <Section title="Disks">
                 <VolumeTable volumes={volumes.filter((volume) => vm.volumes.includes(volume.id))} />
             </Section>
+            <Events history={history} />
         </>
     );
 }

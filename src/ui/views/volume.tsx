@@ -1,16 +1,14 @@
 import type { JSX } from "preact";
-import { usePolled } from "../api";
-import { ago, count, size, span } from "../format";
+import { count, size, span } from "../format";
 import { isDamaged, toneOf, toneOfCopy } from "../health";
-import type { Copy, History, Snapshot, Volume } from "../model";
+import type { Copy, Snapshot, Volume } from "../model";
 import { Heading } from "../parts/actions";
-import { Badge, Empty, Message, Section, Table } from "../parts/basics";
-
-const HISTORY_MILLISECONDS = 4000;
+import { Badge, Empty, Section, Table, Time } from "../parts/basics";
+import { Events, Missing, useHistory } from "../parts/history";
 
 export function VolumePage({ volume }: { volume: Volume }): JSX.Element {
-    const { value: history, error } = usePolled<History>("history", volume.id, HISTORY_MILLISECONDS);
-    const missing = <Empty>{error ? <Message text={error} /> : history ? "You may not read them." : "Loading…"}</Empty>;
+    const history = useHistory("history", volume.id);
+    const snapshots = history.value?.snapshots;
     return (
         <>
             <Heading workload={volume} kind={`${size(volume.sizeBytes)} volume`} />
@@ -28,8 +26,10 @@ export function VolumePage({ volume }: { volume: Volume }): JSX.Element {
                     </label>
                 )}
             </Section>
-            <Section title="Snapshots and backups">{history?.snapshots ? <Snapshots snapshots={history.snapshots} /> : missing}</Section>
-            <Section title="Events">{history?.events ? <Events events={history.events} /> : missing}</Section>
+            <Section title="Snapshots and backups">
+                {snapshots ? <Snapshots snapshots={snapshots} /> : <Missing history={history} />}
+            </Section>
+            <Events history={history} />
         </>
     );
 }
@@ -97,29 +97,5 @@ function Snapshots({ snapshots }: { snapshots: Snapshot[] }): JSX.Element {
                 }}
             />
         </>
-    );
-}
-
-function Events({ events }: { events: NonNullable<History["events"]> }): JSX.Element {
-    return events.length === 0 ? (
-        <Empty>It has no recent ones.</Empty>
-    ) : (
-        <Table
-            rows={events.toReversed()}
-            keyOf={(_, index) => `${index}`}
-            columns={{
-                When: (event) => <Time time={event.time} />,
-                Reason: (event) => <span class={`dot ${event.isWarning ? "warn" : "idle"}`}>{event.reason}</span>,
-                Message: (event) => <Message text={event.message} />,
-            }}
-        />
-    );
-}
-
-function Time({ time }: { time: string }): JSX.Element {
-    return (
-        <time dateTime={time} title={new Date(time).toLocaleString()}>
-            {ago(time)}
-        </time>
     );
 }

@@ -1,16 +1,22 @@
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
-import { count, size } from "../format";
+import { count, size, words } from "../format";
 import { isDamaged, stateOf, toneOf, toneOfCopy, worstFirst } from "../health";
 import type { Volume } from "../model";
-import { Badge, Empty, linkTo, Table } from "../parts/basics";
+import { Badge, Empty, linkTo, Table, useRemembered } from "../parts/basics";
 
 export function Volumes({ volumes }: { volumes: Volume[] }): JSX.Element {
-    const [filter, setFilter] = useState("");
-    const words = filter.toLowerCase().split(/\s+/);
+    const [filter, setFilter] = useRemembered("filter", "");
+    const wanted = filter.toLowerCase().split(/\s+/);
     const found = volumes.filter((volume) => {
-        const text = [volume.id, volume.namespace, volume.name, volume.vm, stateOf(volume), ...volume.copies.map((copy) => copy.node)];
-        return words.every((word) => text.join(" ").toLowerCase().includes(word));
+        const text = [
+            volume.id,
+            volume.namespace,
+            volume.name,
+            volume.vm,
+            words(stateOf(volume)),
+            ...volume.copies.map((copy) => copy.node),
+        ];
+        return wanted.every((word) => text.join(" ").toLowerCase().includes(word));
     });
     return (
         <>
@@ -19,6 +25,7 @@ export function Volumes({ volumes }: { volumes: Volume[] }): JSX.Element {
                 <input
                     type="search"
                     aria-label="Filter"
+                    value={filter}
                     placeholder="Filter by name, VM, node or phase"
                     onInput={(event) => setFilter(event.currentTarget.value)}
                 />
@@ -45,13 +52,13 @@ export function VolumeTable({ volumes }: { volumes: Volume[] }): JSX.Element {
             keyOf={(volume) => volume.id}
             columns={{
                 Name: (volume) => <a href={linkTo("volumes", volume.id)}>{volume.name}</a>,
-                Namespace: (volume) => volume.namespace,
-                VM: ({ vm, namespace }) => (vm ? <a href={linkTo("vms", `${namespace}/${vm}`)}>{vm}</a> : "–"),
                 Phase: (volume) => (
                     <>
                         <Badge text={stateOf(volume)} tone={toneOf(volume)} /> {volume.resync && `${Math.floor(volume.resync.percent)} %`}
                     </>
                 ),
+                Namespace: (volume) => volume.namespace,
+                VM: ({ vm, namespace }) => (vm ? <a href={linkTo("vms", `${namespace}/${vm}`)}>{vm}</a> : "–"),
                 Primary: (volume) => nodesOf(volume, "Primary"),
                 Secondary: (volume) => nodesOf(volume, "Secondary"),
                 Size: (volume) => size(volume.sizeBytes),

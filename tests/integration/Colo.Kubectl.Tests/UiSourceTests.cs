@@ -33,6 +33,8 @@ public sealed class UiSourceTests(ColoCluster kube)
         overview.Volumes.Select(volume => volume.Id).ShouldBe([$"{own}/mine"]);
         overview.HiddenClaims.ShouldBe(["pvc/data"]);
         overview.Nodes.ShouldBeNull();
+        overview.Findings.Where(finding => finding.Result == CheckResult.NotChecked).Select(finding => finding.Check)
+            .ShouldBe(["certificates", "vms", "schedules", "backups", "standby"]);
         (await UiApi.HistoryAsync(cluster, overview.Volumes[0].Metadata, Token)).ShouldBe(new(Events: null, Snapshots: null));
     }
 
@@ -52,8 +54,48 @@ public sealed class UiSourceTests(ColoCluster kube)
 
         (volume.Phase, volume.Message).ShouldBe((VolumePhase.Degraded, "node-b does not answer"));
         volume.Next.ShouldEndWith($" status db -n {space} '--context=a b'");
-        volume.Actions.Select(action => action.Label).ShouldBe(["Take a snapshot"]);
+        volume.Actions.Select(action => (action.Label, action.Obstacle))
+            .ShouldBe([("Take a snapshot", null), ("Switch over", "no secondary is in sync")]);
         (await UiApi.HistoryAsync(cluster, volume.Metadata, Token)).Events!.Select(e => e.Message).ShouldBe(["node-b has left"]);
+    }
+
+    [Fact]
+    public async Task The_page_names_a_missing_backup_a_failing_one_and_an_old_one()
+    {
+        string space = await kube.NewNamespaceAsync();
+        await kube.CreateVolumeAsync(space, "db");
+        using ClusterConnection cluster = Connect(kube.Server.AdminKubeconfig, space);
+        ClusterSource source = new(cluster, wantsAll: false, ["--context=site"]);
+        (await BackupsAsync()).ShouldHaveSingleItem().Message.ShouldBe($"The volume {space}/db has no backup.");
+
+        await BackupAsync("old", TimeSpan.FromDays(9), "reference: a/b");
+        await BackupAsync("new", TimeSpan.Zero, "reason: StoreUnreachable, message: The cause.");
+        Finding[] faults = await BackupsAsync();
+        faults.Select(finding => finding.Message).ShouldBe(
+        [
+            $"The backup of {space}/new in offsite fails (StoreUnreachable). The cause.",
+            $"The volume {space}/db has had no backup for 9 days.",
+        ]);
+        faults[0].Command.ShouldEndWith(" new --context=site");
+
+        await BackupAsync("new", TimeSpan.Zero, "reference: a/c, reason: null");
+        (await BackupsAsync()).ShouldHaveSingleItem().Result.ShouldBe(CheckResult.Ok);
+
+        async Task<Finding[]> BackupsAsync() => [.. (await source.ReadAsync(Token)).Findings.Where(finding => finding.Check == "backups")];
+
+        async Task BackupAsync(string name, TimeSpan age, string backup)
+        {
+            await kube.Admin.ApplyAsync(
+                $$"""
+                apiVersion: colo.dev/v1alpha1
+                kind: ReplicatedVolumeSnapshot
+                metadata: {name: {{name}}, namespace: {{space}}}
+                spec: {volume: db, backupTarget: offsite}
+                """);
+            await kube.Admin.OutputAsync(
+                "patch", "rvsnap", name, "-n", space, "--type=merge", "--subresource=status", "-p",
+                $"status: {{time: '{ColoCluster.Time(DateTimeOffset.UtcNow - age)}', backup: {{{backup}}} }}");
+        }
     }
 
     [Fact]

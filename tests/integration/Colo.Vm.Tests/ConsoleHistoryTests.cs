@@ -20,6 +20,14 @@ public sealed class ConsoleHistoryTests : IDisposable
         Encoding.ASCII.GetString(second.Replay()).ShouldBe("--- Before this boot ---\r\nKernel panic\r\n--- This boot ---\r\nlogin:");
     }
 
+    [Theory]
+    [InlineData("\e[6n")]
+    [InlineData("\e[?2026$p")]
+    [InlineData("\u009b")]
+    [InlineData("\u0005")]
+    public void A_replay_has_nothing_that_a_terminal_would_answer(string query) =>
+        Encoding.UTF8.GetString(Instance("a", $"Größe{query} #").Replay()).ShouldBe("Größe #");
+
     [Fact]
     public void A_reboot_in_the_same_QEMU_keeps_the_end_of_the_former_boot_once()
     {

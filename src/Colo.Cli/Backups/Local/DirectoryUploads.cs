@@ -38,6 +38,8 @@ internal sealed class DirectoryUploads(DirectoryBackups backups)
                 Console.WriteLine(done.Unreadable is { } gaps
                     ? $"backup {id} of {volume.Name} is incomplete: {gaps.Cause.Message}"
                     : $"backup {id} of {volume.Name} is complete. It has added {Documents.Size(done.StoredBytes)}");
+                BackupStatus? stored = done.Unreadable is null ? new() { Target = backups.Place, Reference = done.Reference } : null;
+                await snapshots.SendAsync(new(SnapshotVerb.NoteBackup, snapshot.Name) { Backup = stored }, token);
                 await DeleteAsync(former.Where(s => s.IsUsable && s.VolumeUid == volume.Uid && s.BackupDirectory == backups.Place));
             }
         }

@@ -101,6 +101,9 @@ internal sealed class VmClient(ClusterConnection cluster) : IVms
         throw new CommandException(ExitCode.Failed, $"the spec of {vm.Metadata.Name} was just changed. Look at it, and repeat the command");
     }
 
+    public Task<IReadOnlyList<RecordedEvent>> EventsAsync(string @namespace, string name, CancellationToken token) =>
+        new VolumeClient(cluster).EventsAsync(ProtectedVirtualMachine.KindName, @namespace, name, token);
+
     public Task<Stream> ConnectAsync(string @namespace, string name, VmChannel channel, CancellationToken token) =>
         ClusterSessions.OpenAsync(cluster, VmAccessApi.PathOf(@namespace, name, channel), token);
 

@@ -26,9 +26,12 @@ internal sealed class VolumeClient(ClusterConnection cluster) : IVolumes
         new VolumeQuery(this, selection).WatchAsync(token);
 
     public Task<IReadOnlyList<RecordedEvent>> EventsAsync(string? @namespace, string? name, CancellationToken token) =>
+        EventsAsync(ReplicatedVolume.KindName, @namespace, name, token);
+
+    public Task<IReadOnlyList<RecordedEvent>> EventsAsync(string kind, string? @namespace, string? name, CancellationToken token) =>
         ClusterFault.ExplainedAsync<IReadOnlyList<RecordedEvent>>(cluster, async () =>
         {
-            string selector = $"involvedObject.kind={ReplicatedVolume.KindName}" + (name is null ? "" : $",involvedObject.name={name}");
+            string selector = $"involvedObject.kind={kind}" + (name is null ? "" : $",involvedObject.name={name}");
             ResourceList<Corev1Event> list =
                 await cluster.Of(ResourceTypes.Events).ListAsync(new() { Namespace = @namespace, FieldSelector = selector }, token);
             return [.. list.Items.Select(r => Read(r.Value)).OrderBy(e => e.Time)];

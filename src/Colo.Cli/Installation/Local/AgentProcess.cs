@@ -8,6 +8,7 @@ public sealed class AgentProcess(LocalLayout layout, LocalAgent agent)
     /// <summary>Only detects a hang. An agent on an emulated machine needs up to a minute.</summary>
     private static readonly TimeSpan StartTimeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(25);
+    private static readonly TimeSpan HungAfter = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Poll = TimeSpan.FromMilliseconds(50);
 
     private readonly BackgroundProcess process = new(layout.AgentPid(agent.Node), layout.AgentLog(agent.Node));
@@ -54,6 +55,16 @@ public sealed class AgentProcess(LocalLayout layout, LocalAgent agent)
 
             await Task.Delay(Poll, token);
         }
+    }
+
+    public async Task<bool> AnswersAsync(CancellationToken token)
+    {
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
+        limit.CancelAfter(HungAfter);
+        Task answer = WaitUntilAnsweringAsync(limit.Token);
+        await answer.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        token.ThrowIfCancellationRequested();
+        return answer.IsCompletedSuccessfully;
     }
 
     public Task<bool> StopAsync(CancellationToken token) => process.StopAsync(StopTimeout, token);

@@ -35,7 +35,7 @@ public sealed class ControlClient(LocalLayout layout)
             if (!await RunsAsync(token))
             {
                 throw new CommandException(
-                    ExitCode.NotRunning, $"no control loop runs for {layout.Root}. Start one with `coloctl local up -f volume.yaml`");
+                    ExitCode.NotRunning, $"no control loop runs for {layout.Root}. Start one with `coloctl local up`");
             }
         }
     }

@@ -111,10 +111,12 @@ public sealed class ControlLoop : IDisposable
         ControlVerb.PatchVolume => Patch(Find(loops, "volume", request.Name), request.Patch ?? []),
         ControlVerb.Request => new() { Outcome = await SubmitAsync(Find(loops, "volume", request.Name), request, token) },
         ControlVerb.ListVms => new() { Vms = [.. vmLoops.Values.Select(loop => loop.Latest)] },
-        ControlVerb.GetVm => new() { Vms = [Find(vmLoops, "VM", request.Name).Latest] },
+        ControlVerb.GetVm => Report(Find(vmLoops, "VM", request.Name)),
         ControlVerb.PatchVm => Patch(Find(vmLoops, "VM", request.Name), request.Patch ?? []),
         _ => new() { Snapshots = await snapshots.AnswerAsync(request.Snapshots!, token) },
     };
+
+    private static ControlReply Report(VmLoop loop) => new() { Vms = [loop.Latest], VmEvents = loop.Events };
 
     private ControlReply Report(IEnumerable<VolumeLoop> selected) => new()
     {

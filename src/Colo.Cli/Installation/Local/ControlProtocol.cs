@@ -56,6 +56,8 @@ public sealed record ControlReply(int Code = ExitCode.Ok, string Message = "")
 
     public IReadOnlyList<ProtectedVirtualMachine> Vms { get; init; } = [];
 
+    public IReadOnlyList<RecordedEvent> VmEvents { get; init; } = [];
+
     public RequestStatus? Outcome { get; init; }
 
     public SnapshotReply? Snapshots { get; init; }

@@ -20,6 +20,9 @@ internal sealed class LocalVms(LocalInstallation local) : IVms
     public async Task<ProtectedVirtualMachine> PatchAsync(ProtectedVirtualMachine vm, JsonObject mergePatch, CancellationToken token) =>
         (await local.CallAsync(new(ControlVerb.PatchVm, vm.Metadata.Name) { Patch = mergePatch }, token)).Vms[0];
 
+    public async Task<IReadOnlyList<RecordedEvent>> EventsAsync(string @namespace, string name, CancellationToken token) =>
+        (await local.CallAsync(new(ControlVerb.GetVm, name), token)).VmEvents;
+
     public async Task<Stream> ConnectAsync(string @namespace, string name, VmChannel channel, CancellationToken token) =>
         await VmAccessSocket.ConnectAsync(local.DirectoryOf(RunningVm.Of(await GetAsync(name, token))), channel, token);
 }

@@ -33,7 +33,7 @@ internal sealed class LocalVolumes(LocalInstallation local) : IVolumes
             ListedVolume[] volumes = [.. reports.Select(Listed).Where(volume => name is null || volume.Name == name)];
             yield return volumes.Length == 0 && name is not null
                 ? throw LocalInstallation.Missing("volume", name, state.Volumes.Select(volume => volume.Name))
-                : new(volumes, new(), reply is null ? LoopNotRunning : null);
+                : new(volumes, new(), reply is null ? QuotedCommands.WithDirectory(LoopNotRunning) : null);
         }
     }
 
@@ -53,7 +53,7 @@ internal sealed class LocalVolumes(LocalInstallation local) : IVolumes
         .. from report in (await local.CallAsync(new(ControlVerb.ListVolumes, name), token)).Volumes
            from happened in report.Events
            orderby happened.Time
-           select happened with { Volume = report.Volume.Metadata.Name },
+           select happened with { Volume = report.Volume.Metadata.Name, Message = QuotedCommands.WithDirectory(happened.Message) },
     ];
 
     public async Task<ReplicatedVolume> DescribeUploadAsync(string name, CancellationToken token)
@@ -79,7 +79,16 @@ internal sealed class LocalVolumes(LocalInstallation local) : IVolumes
             Uid = given.Uid,
             ResourceVersion = VolumeDocument.ToJson(report),
         };
-        JsonObject document = JsonSerializer.SerializeToNode(report.Volume, VolumeDocument.JsonOptions)!.AsObject();
+        ReplicatedVolume volume = report.Volume.Status is not { } status ? report.Volume : report.Volume with
+        {
+            Status = status with
+            {
+                Message = QuotedCommands.WithDirectory(status.Message),
+                Conditions = [.. status.Conditions.Select(one => one with { Message = QuotedCommands.WithDirectory(one.Message) })],
+                Fill = status.Fill is { } fill ? fill with { Message = QuotedCommands.WithDirectory(fill.Message) } : null,
+            },
+        };
+        JsonObject document = JsonSerializer.SerializeToNode(volume, VolumeDocument.JsonOptions)!.AsObject();
         return new(new(metadata, document)) { Snapshots = report.Snapshots };
     }
 

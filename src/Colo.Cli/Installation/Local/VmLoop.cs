@@ -21,6 +21,8 @@ public sealed class VmLoop(
 
     public ProtectedVirtualMachine Latest => WithStatus((changed ?? vm).Manifest);
 
+    public IReadOnlyList<RecordedEvent> Events => events.Latest;
+
     public string Image => "";
 
     /// <summary>The loops of all VMs, for their start order.</summary>

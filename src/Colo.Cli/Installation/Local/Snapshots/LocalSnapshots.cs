@@ -40,6 +40,7 @@ internal sealed partial class LocalSnapshots(
         SnapshotVerb.Delete => Delete(SnapshotStore.Named(store.All, request.Name ?? "")),
         SnapshotVerb.Revert => await RevertAsync(SnapshotStore.Named(store.All, request.Name ?? ""), token),
         SnapshotVerb.Locate => await LocateAsync(SnapshotStore.Named(store.All, request.Name ?? "")[0], token),
+        SnapshotVerb.NoteBackup => NoteBackup(request),
         _ => Offer(request),
     };
 
@@ -120,6 +121,12 @@ internal sealed partial class LocalSnapshots(
 
     private async Task<SnapshotReply> LocateAsync(LocalSnapshot snapshot, CancellationToken token) =>
         new() { Locations = (await LoopOf(snapshot).ObserveAsync(token)).Find(snapshot.Id)?.Locations ?? [] };
+
+    private SnapshotReply NoteBackup(SnapshotRequest request)
+    {
+        store.Change(all => all.Select(one => one.IsUsable && one.Name == request.Name ? one with { Backup = request.Backup } : one));
+        return new();
+    }
 
     private SnapshotReply Offer(SnapshotRequest request)
     {

@@ -60,11 +60,13 @@ internal sealed class SnapshotLoop(LocalLayout layout, VolumeLoop volume, Snapsh
         [
             .. from snapshot in own
                let facts = new SnapshotFacts(AsObject(snapshot), volume.Latest, seen) { IsDeleted = snapshot.IsDeleted }
-               select facts.Snapshot with { Status = facts.ToStatus() },
+               select facts.Snapshot with { Status = facts.ToStatus() with { Backup = snapshot.Backup } },
         ];
     }
 
-    public ReplicatedVolumeSnapshot AsObject(LocalSnapshot snapshot) => snapshot.AsObject(volume.Latest.Metadata, store.All);
+    /// <summary>Omits the backup, because the control loop has no password to read it in place of the nodes.</summary>
+    public ReplicatedVolumeSnapshot AsObject(LocalSnapshot snapshot) =>
+        (snapshot with { Backup = null }).AsObject(volume.Latest.Metadata, store.All);
 
     /// <summary>Names the layers that snapshots.json has lost, so that the user can restore or delete them.</summary>
     private IEnumerable<LocalSnapshot> Found(VolumeSnapshots seen, IReadOnlyList<LocalSnapshot> known) =>

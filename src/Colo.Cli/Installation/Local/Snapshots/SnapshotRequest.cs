@@ -12,6 +12,9 @@ public enum SnapshotVerb
     /// <summary>Returns the exports from which a backup reads.</summary>
     Locate,
 
+    /// <summary>Records that the snapshot has a complete backup.</summary>
+    NoteBackup,
+
     /// <summary>Gives the control loop the export of a backup, for the volumes whose spec.source.snapshot is this name.</summary>
     Offer,
 }
@@ -31,6 +34,8 @@ public sealed record SnapshotRequest(SnapshotVerb Verb, string? Name = null)
     public string? BackupDirectory { get; init; }
 
     public SnapshotLocation? Location { get; init; }
+
+    public BackupStatus? Backup { get; init; }
 }
 
 public sealed record SnapshotReply

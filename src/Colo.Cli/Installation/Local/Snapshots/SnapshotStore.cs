@@ -24,6 +24,9 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
     /// <summary>The directory for whose backup it was taken. The next backup into that directory deletes it.</summary>
     public string? BackupDirectory { get; init; }
 
+    /// <summary>Its last complete backup. The target is a directory.</summary>
+    public BackupStatus? Backup { get; init; }
+
     /// <summary>The <see cref="RevertMember.Round"/> of its volume in the last revert of its whole group.</summary>
     public long? RevertRound { get; init; }
 
@@ -53,6 +56,7 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
             Time = Time,
             Size = Id is null ? null : new ByteQuantity(SizeBytes),
             Consistency = Vm?.Consistency,
+            Backup = Backup,
         },
     };
 
