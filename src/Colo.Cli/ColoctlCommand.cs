@@ -122,6 +122,7 @@ internal static class ColoctlCommand
         RequestCommands.FailOver(mode),
         RequestCommands.Resync(mode),
         RequestCommands.Verify(mode),
+        GrowCommand.Create(mode),
         WaitCommand.Create(mode),
         EventsCommand.Create(mode),
         UploadCommand.Create(mode),

@@ -11,9 +11,9 @@ export function takeToken(): void {
     }
 }
 
-export async function call<T>(method: "GET" | "POST", name: string, id = ""): Promise<T> {
+export async function call<T>(method: "GET" | "POST", name: string, query: Record<string, string>, body?: File): Promise<T> {
     const headers = { Authorization: `Bearer ${localStorage.getItem("token")}` };
-    const response = await fetch(`api/${name}?${new URLSearchParams({ id })}`, { method, headers }).catch(() => {
+    const response = await fetch(`api/${name}?${new URLSearchParams(query)}`, { method, headers, body }).catch(() => {
         throw new Error("the command that serves this page does not answer. Start it again, and open its new address");
     });
     if (!response.ok) {
@@ -45,7 +45,7 @@ export function usePolled<T>(name: string, id = "", milliseconds = POLL_MILLISEC
             while (isActive) {
                 const next: Polled<T> = document.hidden
                     ? {}
-                    : await call<T>("GET", name, id).then(
+                    : await call<T>("GET", name, { id }).then(
                           (value) => ({ value, receivedAt: Date.now(), error: undefined }),
                           (error: Error) => ({ error: error.message }),
                       );

@@ -66,7 +66,7 @@ function viewOf(overview: Overview, tab: string, id: string, isOutdated: boolean
         }
         case "vms": {
             const vm = vms.find((one) => one.id === id);
-            return !id ? <Vms vms={vms} /> : vm ? <VmPage key={id} vm={vm} volumes={volumes} /> : gone;
+            return !id ? <Vms vms={vms} actions={overview.actions} /> : vm ? <VmPage key={id} vm={vm} volumes={volumes} /> : gone;
         }
         case "nodes": {
             if (!nodes) return <Empty>You may not read the nodes.</Empty>;

@@ -12,6 +12,7 @@ export interface Overview {
     ageMilliseconds: number;
     validMilliseconds: number;
     findings: Finding[];
+    actions: Action[];
     hiddenClaims: string[];
 }
 
@@ -72,6 +73,7 @@ export interface Action {
     label: string;
     command: string;
     obstacle?: string;
+    fields: { name: string; label: string; default: string }[];
 }
 
 export interface Node {

@@ -30,7 +30,7 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         IReadOnlyList<ListedVolume> shown = all is null ? await query.ReadAsync(token) : await query.ReadClaimsAsync(all, token);
         IEnumerable<ProtectedVirtualMachine> visible = await new VmClient(cluster).ListVisibleAsync(token);
         ProtectedVirtualMachine[] vms = [.. visible.Where(vm => query.Scope is null || query.Scope == vm.Metadata.Namespace)];
-        ViewBuilder views = new(vms, (words, space) => [.. words, "-n", space, .. sameCluster]) { Quoting = InContext };
+        ViewBuilder views = new(Mode.Cluster, vms, (words, space) => [.. words, "-n", space, .. sameCluster]) { Quoting = InContext };
         string? warning = await OperatorLease.WarningAsync(cluster, shown, token);
         Safety safety = await SafetyOfAsync(query, shown, token) with { OperatorRuns = () => warning is null };
         return new(
@@ -39,6 +39,7 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
             [.. vms.Select(views.Of)],
             (await cluster.TryListAsync(NodeClient.Type, new(), token))?.Select(node => ViewOf(node.Value)).ToArray())
         {
+            Actions = views.Forms.ToCreate(cluster.Namespace),
             Findings = [.. safety.Judge(Certificates()).Select(Checks.Cleaned).Select(InContext)],
             HiddenClaims = all is null ? [.. (await Claims.BoundNamesAsync(cluster, token)).Except(shown.Select(query.Claims.NameOf))] : [],
         };

@@ -19,12 +19,13 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
     public async Task<Overview> ReadAsync(CancellationToken token)
     {
         (ReplicatedVolume[] volumes, IReadOnlyList<ProtectedVirtualMachine> vms, NodeView[] nodes) = await ReadAllAsync(token);
-        ViewBuilder views = new(vms, (words, _) => ["local", .. words, .. sameDirectory]);
+        ViewBuilder views = new(Mode.Local, vms, (words, _) => ["local", .. words, .. sameDirectory]);
         return new(
             "this machine", Namespace: null, Warning: null,
             [.. volumes.Select(volume => views.Of(volume, volume.Metadata.Namespace, volume.Metadata.Name))],
             [.. vms.Select(views.Of)], nodes)
         {
+            Actions = views.Forms.ToCreate(local.Namespace),
             Findings = [.. SafetyOf(volumes, vms).Judge(certificates: []).Select(Checks.Cleaned)],
         };
     }

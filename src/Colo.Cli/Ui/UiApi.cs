@@ -1,10 +1,8 @@
 using System.Collections.Concurrent;
-using System.Diagnostics;
 using System.Net;
 using System.Net.WebSockets;
 using System.Text;
 using Colo.Cli.Installation;
-using Colo.Cli.Installation.Local;
 using Colo.Cli.VmAccess;
 using Colo.Contracts;
 using Colo.Kubernetes;
@@ -22,8 +20,6 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
 
     /// <summary>The newest session of each VM's console.</summary>
     private readonly ConcurrentDictionary<string, WebSocket> consoles = new(StringComparer.Ordinal);
-
-    private sealed record ActionResult(bool Succeeded, string Output);
 
     public async Task<object> AnswerAsync(HttpListenerRequest request, CancellationToken token)
     {
@@ -46,8 +42,8 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
             case ("GET", "/api/loss"):
                 return await source.WithoutAsync(Find(now.Nodes ?? [], node => node.Name == id).Name, limit.Token);
             case ("POST", "/api/run"):
-                IEnumerable<ActionView> offered = now.Volumes.SelectMany(v => v.Actions).Concat(now.Vms.SelectMany(v => v.Actions));
-                return await RunAsync(Find(offered, action => action.Obstacle is null && action.Command == id), token);
+                ActionView[] offered = [.. now.Actions, .. now.Volumes.SelectMany(v => v.Actions), .. now.Vms.SelectMany(v => v.Actions)];
+                return await ActionRun.RunAsync(Find(offered, action => action.Obstacle is null && action.Command == id), request, token);
             default:
                 throw new CommandException(ExitCode.Usage, "there is no such call");
         }
@@ -114,23 +110,4 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
     private static T Find<T>(IEnumerable<T> listed, Func<T, bool> matches)
         where T : class =>
         listed.FirstOrDefault(matches) ?? throw new CommandException(ExitCode.Usage, "that is no longer available");
-
-    private static async Task<ActionResult> RunAsync(ActionView action, CancellationToken token)
-    {
-        string[] self = ProgramPath.CommandOf(ProgramPath.Self());
-        using Process command = Process.Start(new ProcessStartInfo(self[0], [.. self[1..], .. action.Arguments])
-        {
-            UseShellExecute = false,
-            RedirectStandardInput = true,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-        })!;
-        command.StandardInput.Close();
-        string[] texts = await Task.WhenAll(command.StandardError.ReadToEndAsync(token), command.StandardOutput.ReadToEndAsync(token));
-        await command.WaitForExitAsync(token);
-
-        // The progress on stderr matters only after a failure.
-        bool succeeded = command.ExitCode == ExitCode.Ok;
-        return new(succeeded, (succeeded && texts[1].Length > 0 ? texts[1] : string.Concat(texts)).Trim());
-    }
 }

@@ -8,13 +8,15 @@ namespace Colo.Cli.Ui;
 
 /// <summary>Turns resources into views, and chooses their actions. No action may destroy data.</summary>
 /// <param name="complete">Makes the arguments of a command from its words and the object's namespace.</param>
-internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func<string[], string, string[]> complete)
+internal sealed class ViewBuilder(Mode mode, IEnumerable<ProtectedVirtualMachine> vms, Func<string[], string, string[]> complete)
 {
     private static readonly string[] Risks =
         [ConditionType.ControlPlaneSurvives, ConditionType.SnapshotsProtected, ConditionType.SpecApplied, ConditionType.Bootable];
 
     private readonly ILookup<string, string> vmsByVolume =
         vms.SelectMany(VolumesOf, (vm, volume) => (vm, volume)).ToLookup(pair => pair.volume, pair => pair.vm.Metadata.Name);
+
+    public Forms Forms => new(mode.IsLocal, complete);
 
     /// <summary>Completes the commands that a message quotes.</summary>
     public Func<string, string> Quoting { get; init; } = message => message;
@@ -46,6 +48,7 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
                     targets.Length > 1 ? $"Switch over to {node}" : "Switch over",
                     complete(["switchover", name, $"--to={node}"], @namespace)))
                 .DefaultIfEmpty(new("Switch over", complete(["switchover", name], @namespace), pinned ?? "a copy is moving")),
+            .. notice is null ? Forms.OfVolume(name, @namespace) : [],
         ];
         return new(
             volume.Metadata, @namespace, name, vm, phase,
@@ -78,7 +81,10 @@ internal sealed class ViewBuilder(IEnumerable<ProtectedVirtualMachine> vms, Func
             [.. status.Conditions.Where(IsRisk).Select(c => Quoting(c.Message))],
             vm.Spec.Protection.Mode.ToString(), status.Record.Primary?.Node, status.Addresses ?? [], [.. VolumesOf(vm)],
             status.Record.Machine?.Profile.HasScreen == true, Action("", "status").Command,
-            [vm.ShouldRun ? Action("Stop", "stop", held) : Action("Start", "start", held), Action("Migrate", "migrate", immobile)])
+            [
+                vm.ShouldRun ? Action("Stop", "stop", held) : Action("Start", "start", held), Action("Migrate", "migrate", immobile),
+                .. notice is null ? Forms.OfVm(vm) : [],
+            ])
         {
             IsHeld = notice is not null,
             IsDown = Severities.IsDown(status),

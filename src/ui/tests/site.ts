@@ -135,9 +135,13 @@ export async function ask(page: Page, command: string, answer: string): Promise<
 }
 
 /** Confirms an action, and returns the command that the dialog has shown. */
-export async function act(page: Page, label: string): Promise<string> {
+export async function act(page: Page, label: string, values: Record<string, string> = {}): Promise<string> {
     await page.getByRole("button", { name: label, exact: true }).click();
     const dialog = page.getByRole("dialog");
+    for (const [field, value] of Object.entries(values)) {
+        const input = dialog.locator("label", { hasText: field }).locator("input");
+        await ((await input.getAttribute("type")) === "file" ? input.setInputFiles(value) : input.fill(value));
+    }
     const command = await dialog.locator("code").innerText();
     await dialog.getByRole("button", { name: "Run", exact: true }).click();
     if ((await dialog.locator(".badge").innerText()) !== "Done") throw new Error(await dialog.innerText());

@@ -1,14 +1,14 @@
 import type { JSX } from "preact";
 import { count } from "../format";
 import { stateOf, toneOf, worstFirst } from "../health";
-import type { Vm, Volume } from "../model";
-import { Heading } from "../parts/actions";
+import type { Action, Vm, Volume } from "../model";
+import { Buttons, Heading } from "../parts/actions";
 import { Badge, Empty, linkTo, Section, Table } from "../parts/basics";
 import { Guest } from "../parts/guest";
 import { Events, useHistory } from "../parts/history";
 import { VolumeTable } from "./volumes";
 
-export function Vms({ vms }: { vms: Vm[] }): JSX.Element {
+export function Vms({ vms, actions }: { vms: Vm[]; actions: Action[] }): JSX.Element {
     const columns: Record<string, (vm: Vm) => JSX.Element | string> = {
         Name: (vm) => <a href={linkTo("vms", vm.id)}>{vm.name}</a>,
         Phase: (vm) => <Badge text={stateOf(vm)} tone={toneOf(vm)} />,
@@ -21,6 +21,7 @@ export function Vms({ vms }: { vms: Vm[] }): JSX.Element {
         <>
             <div class="heading">
                 <h1>{count(vms.length, "VM")}</h1>
+                <Buttons actions={actions} />
             </div>
             {vms.length === 0 ? <Empty>No VM exists yet.</Empty> : <Table rows={worstFirst(vms)} keyOf={(vm) => vm.id} columns={columns} />}
         </>

@@ -54,7 +54,7 @@ public sealed class UiSourceTests(ColoCluster kube)
 
         (volume.Phase, volume.Message).ShouldBe((VolumePhase.Degraded, "node-b does not answer"));
         volume.Next.ShouldEndWith($" status db -n {space} '--context=a b'");
-        volume.Actions.Select(action => (action.Label, action.Obstacle))
+        volume.Actions.Where(action => action.Fields.Count == 0).Select(action => (action.Label, action.Obstacle))
             .ShouldBe([("Take a snapshot", null), ("Switch over", "no secondary is in sync")]);
         (await UiApi.HistoryAsync(cluster, volume.Metadata, Token)).Events!.Select(e => e.Message).ShouldBe(["node-b has left"]);
     }

@@ -1,4 +1,5 @@
 using System.Text.Json;
+using System.Text.Json.Nodes;
 using Colo.Kubernetes;
 using k8s.Models;
 
@@ -51,6 +52,14 @@ internal sealed class Claims
     public static async Task<string?> PhaseAsync(ClusterConnection cluster, string name, CancellationToken token) =>
         (await cluster.TryListAsync(VolumeClaims, new() { Namespace = cluster.Namespace }, token))
             ?.Where(claim => claim.Key.Name == name).Select(claim => claim.Value.Status?.Phase).FirstOrDefault();
+
+    public static Task RequestSizeAsync(ClusterConnection cluster, VolumeClaim claim, string size, CancellationToken token)
+    {
+        JsonObject resources = new() { ["requests"] = new JsonObject { ["storage"] = size } };
+        JsonObject patch = new() { ["spec"] = new JsonObject { ["resources"] = resources } };
+        return ClusterFault.ExplainedAsync(
+            cluster, () => cluster.Of(VolumeClaims).MergePatchAsync(new(claim.Namespace, claim.Name), patch, subresource: null, token));
+    }
 
     /// <summary>The bound claims of our driver in the current namespace. It needs no right outside of that.</summary>
     public static async Task<IEnumerable<string>> BoundNamesAsync(ClusterConnection cluster, CancellationToken token) =>

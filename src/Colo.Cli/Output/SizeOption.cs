@@ -1,7 +1,7 @@
 using System.CommandLine;
 using Colo.Contracts;
 
-namespace Colo.Cli.Uploads;
+namespace Colo.Cli.Output;
 
 internal static class SizeOption
 {
