@@ -5,7 +5,7 @@ import { filesIn, manual } from "./paths.ts";
 
 /** An entry that ends with a slash stands for the remaining pages of that folder. */
 const sections: Record<string, string[]> = {
-    "Get started": ["quickstart", "vms/quickstart", "local", "concepts", "guarantees", "failover", "comparison", "faq"],
+    "Get started": ["quickstart", "vms/quickstart", "local", "concepts", "guarantees", "failover", "comparison", "tested", "faq"],
     "Plan and install": ["install", "two-servers", "clusters", "sizing", "performance", "security", "quotas", "upgrade"],
     Volumes: ["claims", "snapshots", "backups", "standby", "filling", "nbd", "kubevirt", "replication-network"],
     "Virtual machines": ["vms", "vms/"],

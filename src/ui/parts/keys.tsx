@@ -49,7 +49,7 @@ export function Keys({ press }: { press: (keys: number[]) => void }): JSX.Elemen
                     {name}
                 </button>
             ))}
-            <input aria-label="Paste" placeholder="Paste text here to type it" value="" disabled={state === "Typing…"} onPaste={type} />
+            <input aria-label="Paste" placeholder="Paste text to type" value="" disabled={state === "Typing…"} onPaste={type} />
             <span class="muted">{state}</span>
         </div>
     );

@@ -48,7 +48,8 @@ public sealed class MissingCopiesTests
         ViewOf(volume).Severity.ShouldBe(Severity.Good);
     }
 
-    private static VolumeView ViewOf(ListedVolume volume) => new ViewBuilder([], (words, _) => words).Of(volume.Readable(), "n", "v");
+    private static VolumeView ViewOf(ListedVolume volume) =>
+        new ViewBuilder(Mode.Local, [], (words, _) => words).Of(volume.Readable(), "n", "v");
 
     private static ListedVolume Listed(string first, string second, int wanted = 3)
     {
