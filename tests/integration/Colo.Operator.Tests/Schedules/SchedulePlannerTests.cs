@@ -247,6 +247,12 @@ public sealed class SchedulePlannerTests
             .Message.Contains($"'{value}'", StringComparison.Ordinal).ShouldBe(isNamed);
     }
 
+    [Theory]
+    [InlineData(0, "Scheduled")]
+    [InlineData(1, "Late")]
+    public void A_schedule_is_late_if_a_run_has_had_no_ready_snapshot_for_an_hour(int hoursAgo, string reason) =>
+        ScheduleCondition.Of(Input(new(), Ready(2), Unready(hoursAgo)), null, null, Now).Reason.ShouldBe(reason);
+
     [Fact]
     public void Only_a_run_that_later_runs_of_the_same_spec_have_displaced_is_outlived()
     {
