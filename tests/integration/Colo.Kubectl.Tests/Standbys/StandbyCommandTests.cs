@@ -233,7 +233,7 @@ public sealed class StandbyCommandTests(StandbyServer kube) : IClassFixture<Stan
 
         Overview page = await new ClusterSource(cluster, wantsAll: false, []).ReadAsync(TestContext.Current.CancellationToken);
         (page.Vms[0].Severity, page.Volumes[0].Severity).ShouldBe((Severity.Idle, Severity.Idle));
-        page.Vms[0].Actions.ShouldBeEmpty();
+        page.Vms[0].Actions.Concat(page.Volumes[0].Actions).ShouldAllBe(action => action.Obstacle != null);
         page.Vms[0].Message.ShouldStartWith(Notice);
         page.Volumes[0].Message.ShouldStartWith(Notice);
         page.Volumes[1].Warnings.ShouldBe(["B has it"]);
