@@ -35,6 +35,14 @@ public sealed class ModelTests
     }
 
     [Fact]
+    public void A_call_that_strace_could_not_read_from_a_killed_thread_writes_nothing()
+    {
+        SystemCallLog log = Read(
+            Open("f"), $"1 2.0 pwrite64(7{Fd("f")}, 0x7f38b67faef0, 32, 8576 <unfinished ...>", "1 3.0 +++ killed by SIGKILL +++");
+        Torn(log, "f").ShouldBe(["(none)", ""], ignoreOrder: true);
+    }
+
+    [Fact]
     public void What_was_written_after_a_sync_had_begun_is_not_made_durable_by_it()
     {
         SystemCallLog log = Read(

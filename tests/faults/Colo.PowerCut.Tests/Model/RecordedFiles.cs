@@ -63,6 +63,9 @@ public sealed partial class RecordedFiles
             case "openat" when call.Succeeded && InRoot(StraceLog.Text(a[1])) is { } path:
                 Open(path, a[2], call);
                 break;
+            // strace cannot read a thread that is killed as it enters a call. It then prints another call's arguments, with a bare address.
+            case "pwrite64" when call.End == SystemCall.Never && a[1].StartsWith("0x", StringComparison.Ordinal):
+                break;
             case "pwrite64" when FileOf(a[0]) is { } file:
                 Change(file, call, ChangeKind.Write, Number(a[3]), Taken(StraceLog.Bytes(a[1]), call));
                 break;
