@@ -6,7 +6,7 @@ namespace Colo.Cli.Ui;
 /// <param name="Obstacle">Why it is not available now.</param>
 internal sealed record ActionView(string Label, [property: JsonIgnore] IReadOnlyList<string> Arguments, string? Obstacle = null)
 {
-    /// <summary>What the user fills in.</summary>
+    /// <summary>The input fields of its dialog.</summary>
     public IReadOnlyList<FieldView> Fields { get; init; } = [];
 
     public string Command => CommandOf(Arguments);

@@ -70,7 +70,7 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
     private static Safety.Volume FactsOf(ReplicatedVolume volume, Claims claims, ListedVolume listed) =>
         new(volume.Metadata, volume.Status, new(volume.Spec.ReadOnly)) { Label = $"{claims.NamespaceOf(listed)}/{claims.NameOf(listed)}" };
 
-    /// <summary>Reads them in the background, so that a silent pod does not delay the overview.</summary>
+    /// <summary>Reads the certificates in the background, so that a silent pod does not delay the overview.</summary>
     private Finding[] Certificates()
     {
         certificates = nextCertificates is { IsCompletedSuccessfully: true } read ? read.Result : certificates;

@@ -21,7 +21,7 @@ internal sealed record Overview(
     /// <summary>The next overview is late if this one is older.</summary>
     public double ValidMilliseconds { get; init; }
 
-    /// <summary>Those that create a VM or a CD.</summary>
+    /// <summary>The actions that create a VM or a CD.</summary>
     public IReadOnlyList<ActionView> Actions { get; init; } = [];
 
     /// <summary>The results of <see cref="Doctor.Safety"/>.</summary>
