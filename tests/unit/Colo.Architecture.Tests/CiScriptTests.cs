@@ -46,6 +46,17 @@ public sealed class CiScriptTests
         result.Output.TrimEnd().ShouldEndWith("\n10 passed, 1 failed, 6 skipped");
     }
 
+    [Theory]
+    [InlineData(0, "11 passed, 0 failed")]
+    [InlineData(3, "11 passed, 1 failed")]
+    public async Task The_exit_code_of_a_step_counts_also_if_the_shell_has_forgotten_its_process(int code, string sum)
+    {
+        ToolResult result = await RunAsync(
+            $"""echo '2 passed, 0 failed'; [ "$TESTS" != sample-seeds ] || exit {code}""", "env 'BASH_FUNC_wait%%=() { return 127; }'");
+
+        result.Output.TrimEnd().ShouldEndWith($"\n{sum}, 6 skipped");
+    }
+
     [Fact]
     public async Task The_last_lines_count_the_scenarios_that_cannot_run_as_skipped_and_say_why()
     {
