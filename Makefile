@@ -39,8 +39,8 @@ SEED_FIRST ?= 1
 ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
-PARTS ?= rare ui-test large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-stacked e2e-machine cgroup2 \
-	vm migration kvm vlan hardware iso memory stages powercut fuzz chaos standby pauses deaths lossy load \
+PARTS ?= rare ui-test large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-page e2e-stacked e2e-machine \
+	cgroup2 vm migration kvm vlan hardware iso memory stages powercut fuzz chaos standby pauses deaths lossy load \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage simulate-three
 
 SIMULATOR = tests/simulation/Colo.Simulation/bin/$(CONFIGURATION)/net11.0/Colo.Simulation
@@ -144,20 +144,24 @@ bench-vm: build ## Measure a Debian guest in both modes, with KVM if this machin
 e2e: ## Run scenarios on a three-node cluster on this machine (root)
 	@eng/e2e.sh
 
-e2e-volumes: ## The scenarios of e2e without claims, alerts and VMs
-	@SCENARIO='-*Claim* -*Alert* -*.Scenarios.Vm* -*.KubeVirtTests.*' eng/e2e.sh
+e2e-volumes: ## The scenarios of e2e without claims, alerts, VMs and the web page
+	@SCENARIO='-*Claim* -*Alert* -*.Scenarios.Vm* -*.PageTests.* -*.KubeVirtTests.*' eng/e2e.sh
 
 e2e-alerts: ## Cause alerts on that cluster, follow their runbooks, and query the dashboards
 	@SCENARIO='*Alert*' eng/e2e.sh
 
 e2e-claims: ## The scenarios of e2e with claims
-	@SCENARIO='*Claim*' eng/e2e.sh
+	@SCENARIO='*Claim* -*.PageTests.*' eng/e2e.sh
 
 e2e-ipv6: ## Three scenarios of e2e on nodes whose primary family is IPv6
 	@COLO_IPV6=1 SCENARIO='*Primary_killed *Claim_whose_node_is_killed *Vm_in_lockstep_whose_node_is_emptied*' eng/e2e.sh
 
 e2e-vms: ## The scenarios of e2e with protected VMs
 	@SCENARIO='*.Scenarios.Vm* -*Alert*' eng/e2e.sh
+
+.PHONY: e2e-page
+e2e-page: ## Use the web page on that cluster in Chromium (needs npm)
+	@SCENARIO='*.PageTests.*' eng/e2e.sh
 
 # A second dead node would cost etcd its quorum.
 ONE_NODE_LOST = *.NodeLossTests.* *Network_of_the_primary_cut *drained_and_then_switched_off *Deleted_while_its_secondary_is_dead \

@@ -57,6 +57,8 @@ done
 # The VMs' image is large, so only the scenarios that need it pay for it.
 needs_vms() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(.Scenarios.Vm|_a_vm_)* ]]; }
 
+needs_browser() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.PageTests.* ]]; }
+
 needs_postgres() { [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *.QuickstartTests.* ]]; }
 
 quiet_dotnet() {
@@ -92,6 +94,7 @@ publish() {
   publish_into agent Colo.Keeper
   publish_into agent Colo.Backup
   if needs_vms; then publish_into vm Colo.VmKeeper; fi
+  if needs_browser; then eng/ui.sh; quiet_dotnet build src/Colo.Cli; fi
   echo "published in $((SECONDS - start)) s"
 }
 
@@ -268,10 +271,11 @@ run() {
     { eng/deps.sh guest; eng/debian-guest/make.sh >/dev/null; }
   [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") != *.VmImportTests.* ]] ||
     { eng/deps.sh hardware; GUEST_HARDWARE=1 eng/vm-guest/make.sh "$results/hardware"; }
-  if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(BackupTests.|Vm@(Deletion|Import|Standby)Tests.)* ]]; then
+  if [[ $("$program" -noColor -noLogo -list methods "${selection[@]}") == *@(BackupTests.|PageTests.|Vm@(Deletion|Import|Standby)Tests.)* ]]; then
     eng/conda-tool.sh weed >/dev/null
     eng/conda-tool.sh restic >/dev/null
   fi
+  if needs_browser; then eng/deps.sh browser; (. eng/npm.sh src/ui); fi
   # The nodes copy /etc, which must have the users of these packages.
   [[ -z ${COLO_MACHINE:-} ]] || eng/deps.sh machine
   tests/cluster/down.sh 2>>"$results/cluster.log"

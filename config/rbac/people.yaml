@@ -18,6 +18,9 @@ rules:
   - apiGroups: [colo.dev]
     resources: [replicatedvolumes/status, replicatedvolumesnapshots/status, protectedvirtualmachines/status]
     verbs: [get]
+  - apiGroups: [subresources.colo.dev]
+    resources: [replicatedvolumes/usage, protectedvirtualmachines/usage]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

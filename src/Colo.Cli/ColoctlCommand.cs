@@ -55,8 +55,9 @@ internal static class ColoctlCommand
             }
 
             ParseResult parsed = root.Parse(args, Syntax);
-            QuotedCommands.LocalDirectory =
-                parsed.Errors.Count == 0 && parsed.GetResult(LocalOptions.Dir) is { Implicit: false } ? parsed.Layout().Root : null;
+            QuotedCommands.Selection = parsed.Errors.Count == 0 && parsed.GetResult(LocalOptions.Dir) is { Implicit: false }
+                ? [$"--dir={parsed.Layout().Root}"]
+                : [];
             return await InvokeAsync(parsed);
         }
         catch (OperationCanceledException)
@@ -70,7 +71,7 @@ internal static class ColoctlCommand
             string message = e is CommandException or IOException or UnauthorizedAccessException ? e.Message
                 : traces ? e.ToString()
                 : $"unexpected error: {Cause.Of(e)} (set {TraceVariable}=1 for details)";
-            await Console.Error.WriteLineAsync($"{CalledAs.Command}: {Printable.Of(QuotedCommands.WithDirectory(message))}");
+            await Console.Error.WriteLineAsync($"{CalledAs.Command}: {Printable.Of(QuotedCommands.Complete(message))}");
             return (e as CommandException)?.Code ?? ExitCode.Failed;
         }
     }

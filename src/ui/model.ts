@@ -110,6 +110,19 @@ export interface Snapshot {
     isBackedUp: boolean;
 }
 
+/** Usage in colo_agent.proto. Its JSON omits zeroes and empty lists. */
+export interface Usage {
+    stepSeconds?: number;
+    steps?: UsageStep[];
+}
+
+export interface UsageStep {
+    ageSeconds?: number;
+    operationsPerSecond?: Record<string, number>;
+    latencySeconds?: Record<string, number>;
+    processors?: number;
+}
+
 export interface Loss {
     controlPlaneStops?: string;
     alsoOffline: string[];

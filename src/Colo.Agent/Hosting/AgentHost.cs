@@ -165,6 +165,7 @@ public static class AgentHost
         builder.Services.AddSingleton<NodeReport>();
         builder.Services.AddSingleton<StatusBroadcaster>();
         builder.Services.AddHostedService<StatusPoller>();
+        builder.Services.AddSingleton<UsageLog>().AddHostedService(services => services.GetRequiredService<UsageLog>());
         builder.Services.AddSingleton<VmDirectories>();
         builder.Services.AddHostedService(services => services.GetRequiredService<VmDirectories>());
     }

@@ -17,6 +17,7 @@ public sealed partial class AgentService(
     VmDirectories vms,
     MemoryRelay relay,
     GuestArrivals arrivals,
+    UsageLog usage,
     IHostApplicationLifetime lifetime,
     AgentOptions options,
     TimeProvider time,
@@ -115,12 +116,16 @@ public sealed partial class AgentService(
     {
         VmReport report = await VmKeeperCall.SendAsync(options.SocketDirectory, vms, relay, request, context.CancellationToken);
         arrivals.Notice(request, report);
+        usage.Notice(request, report);
+        report.ClearProcessors();
         report.StalledDisks.Clear();
         report.StalledDisks.Add(request.Disks
             .Select((uid, index) => replicas.FindStall(uid, index < request.DiskTokens.Count ? request.DiskTokens[index] : request.Token))
             .OfType<StalledDisk>());
         return report;
     }
+
+    public override Task<Usage> ReadUsage(UsageRequest request, ServerCallContext context) => Task.FromResult(usage.Read(request));
 
     public override Task Watch(WatchRequest request, IServerStreamWriter<WatchEvent> responseStream, ServerCallContext context) =>
         HandleAsync(context, async () =>

@@ -21,7 +21,7 @@ public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster br
             sinceAll = sinceAll >= Interval ? TimeSpan.Zero : sinceAll;
             if (broadcaster.IsWatched)
             {
-                broadcaster.PostPolled(() => [.. due.SelectMany(Poll).Where(HasChanged)]);
+                broadcaster.PostPolled(() => [.. due.SelectMany(uid => Poll(replicas, uid)).Where(HasChanged)]);
             }
 
             if ((fast.Count > 0 ? FastInterval : Interval) is var period && period != timer.Period)
@@ -56,7 +56,7 @@ public sealed class StatusPoller(IReplicaRegistry replicas, StatusBroadcaster br
     /// A replica that is just being closed, promoted or fenced may throw. The next poll sees the result. An unhandled exception here would
     /// stop the agent, and with it every guest's disk.
     /// </summary>
-    private IReadOnlyList<VolumeStatus> Poll(string uid)
+    internal static IReadOnlyList<VolumeStatus> Poll(IReplicaRegistry replicas, string uid)
     {
         try
         {

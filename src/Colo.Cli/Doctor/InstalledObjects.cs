@@ -102,11 +102,11 @@ internal sealed class InstalledObjects
             CsiNodes = await All<V1CSINode>(new(Storage, "v1", "csinodes"), new()),
             Classes = await All<V1StorageClass>(new(Storage, "v1", "storageclasses"), new()),
             Safety = new(
-                await Reading.OfOursAsync<Safety.Volume>(cluster, ReplicatedVolume.Plural, scope: null, token),
-                await Reading.OfOursAsync<Safety.Vm>(cluster, ProtectedVirtualMachine.Plural, scope: null, token),
-                await Reading.OfOursAsync<SnapshotSchedule>(cluster, SnapshotSchedule.Plural, scope: null, token),
-                await Reading.OfOursAsync<ReplicatedVolumeSnapshot>(cluster, ReplicatedVolumeSnapshot.Plural, scope: null, token),
-                await Reading.OfOursAsync<Standby>(cluster, Standby.Plural, scope: null, token))
+                await Reading.ListAsync<Safety.Volume>(cluster, ReplicatedVolume.Plural, scope: null, token),
+                await Reading.ListAsync<Safety.Vm>(cluster, ProtectedVirtualMachine.Plural, scope: null, token),
+                await Reading.ListAsync<SnapshotSchedule>(cluster, SnapshotSchedule.Plural, scope: null, token),
+                await Reading.ListAsync<ReplicatedVolumeSnapshot>(cluster, ReplicatedVolumeSnapshot.Plural, scope: null, token),
+                await Reading.ListAsync<Standby>(cluster, Standby.Plural, scope: null, token))
             {
                 OperatorNamespace = space,
                 OperatorRuns = () => leader.Value.Length > 0,

@@ -28,7 +28,7 @@ internal static class Reading
 
     /// <summary>Lists one of our kinds. A cluster without its CRD has none.</summary>
     /// <param name="scope">Null: all namespaces.</param>
-    public static Task<Reading<T[]>> OfOursAsync<T>(ClusterConnection cluster, string plural, string? scope, CancellationToken token) =>
+    public static Task<Reading<T[]>> ListAsync<T>(ClusterConnection cluster, string plural, string? scope, CancellationToken token) =>
         OfAsync(
             async () =>
             {

@@ -26,7 +26,10 @@ internal static class ImportCommands
         Option<string?> name = new("--name") { Description = "Name of the VM (default: its former one)", HelpName = "NAME" };
         Option<bool> start = new("--start") { Description = "Boot the VM afterwards. Power the original off first" };
         Option<string?> member = new("--vm") { Description = "The VM to take from an OVF that has several", HelpName = "ID" };
-        Command command = new("import", "Create a VM from the files of VMware, VirtualBox or Hyper-V") { files, name, member, start };
+        Command command = new("import", "Create a VM from a cloud image, or the files of VMware, VirtualBox or Hyper-V")
+        {
+            files, name, member, start,
+        };
         return Complete(mode, command, parsed =>
             new(parsed.GetValue(files)!, parsed.GetValue(name), parsed.GetValue(start), read => read) { Member = parsed.GetValue(member) });
     }
@@ -35,16 +38,14 @@ internal static class ImportCommands
     {
         Argument<string> name = new("vm") { Description = "Name of the new VM" };
         Option<string> iso = new("--iso") { Description = "Path or URL of the installer's image", HelpName = "FILE", Required = true };
-        ByteQuantity usual = ByteQuantity.FromGibibytes(32);
-        Option<ByteQuantity?> size = SizeOption.Create("--size", $"Size of its disk (default: {usual})");
-        Command command = new("create", "Create a VM with an empty disk, and boot it from an ISO") { name, iso, size };
+        Command command = new("create", "Create a VM with an empty disk, and boot it from an ISO") { name, iso };
         return Complete(mode, command, parsed => new(
             [parsed.GetValue(iso)!], parsed.GetValue(name), Starts: true,
-            read => WithEmptyDisk(read, parsed.GetValue(size) ?? usual, new ImportPlan(parsed).SystemOf(read.Vm))));
+            read => WithEmptyDisk(read, new ImportPlan(parsed).SystemOf(read.Vm))));
     }
 
     /// <summary>The empty disk comes first, so that the installed system boots in place of the installer.</summary>
-    private static ImportedFiles WithEmptyDisk(ImportedFiles read, ByteQuantity size, GuestOS system)
+    private static ImportedFiles WithEmptyDisk(ImportedFiles read, GuestOS system)
     {
         if (read.Vm is not { Disks: [var cd], Cards: [{ Network: ImportPlan.AnyNetwork } card] })
         {
@@ -56,7 +57,7 @@ internal static class ImportCommands
         string devices = isWindows ? "" : "virtio";
         ForeignVm vm = read.Vm with
         {
-            Disks = [new(null, devices) { CapacityBytes = size.Bytes }, cd with { IsCdrom = true }],
+            Disks = [new(null, devices) { CapacityBytes = ImportPlan.EmptyDisk.Bytes }, cd with { IsCdrom = true }],
             Cards = [card with { Model = devices }],
         };
         return new(
@@ -175,7 +176,7 @@ internal static class ImportCommands
 
         (string name, string command) = (vm.Metadata.Name, installation.Mode.Command);
         await VmRevertCommand.FinishAsync(parsed, installation, vm, request.Starts, new() { [SourceAnnotation] = null }, token);
-        Console.WriteLine(QuotedCommands.WithDirectory(request.Starts
+        Console.WriteLine(QuotedCommands.Complete(request.Starts
             ? $"`{command} vm vnc {name}` shows its screen"
             : $"{installation.NameOf(vm.Metadata.Namespace, name)} is imported. Boot it with `{command} vm start {name}`"));
     }

@@ -5,6 +5,9 @@ using System.Text.RegularExpressions;
 using Colo.Cli.Output;
 using Colo.Cli.Uploads;
 using Colo.Contracts;
+using Colo.Control;
+using Colo.Kubernetes;
+using YamlDotNet.Core;
 
 namespace Colo.Cli.Imports;
 
@@ -23,6 +26,14 @@ internal sealed partial class ImportPlan(ParseResult parsed)
 
     private static readonly Option<ByteQuantity?> Memory =
         SizeOption.Create("--memory", $"Memory of the guest (default: as described, or {DefaultMemory})");
+
+    public static readonly ByteQuantity EmptyDisk = ByteQuantity.FromGibibytes(32);
+
+    private static readonly Option<ByteQuantity?> Size =
+        SizeOption.Create("--size", $"Size of the first disk (default: that of its image, or {EmptyDisk} if it is empty)");
+
+    private static readonly Option<string[]> SshKeys =
+        new("--ssh-key") { Description = "A public SSH key or its file, for a guest with cloud-init", HelpName = "KEY" };
 
     private static readonly Option<int?> Cores = new("--cores") { Description = "Number of processors (default: as described, or 1)" };
 
@@ -46,7 +57,10 @@ internal sealed partial class ImportPlan(ParseResult parsed)
         HelpName = "NETWORK=BRIDGE",
     };
 
-    public static IEnumerable<Option> Options => [Networks, Memory, Cores, Boot, SecureBoot, Devices, Guest, TimeZone];
+    public static IEnumerable<Option> Options => [Size, Networks, Memory, Cores, Boot, SecureBoot, Devices, Guest, TimeZone, SshKeys];
+
+    /// <summary>Reads each file only once, so it may be a pipe.</summary>
+    private string[] Keys => field ??= [.. (parsed.GetValue(SshKeys) ?? []).SelectMany(KeysIn).Distinct(StringComparer.Ordinal)];
 
     [GeneratedRegex("[^a-z0-9]+", RegexOptions.None, -1)]
     private static partial Regex Separators { get; }
@@ -91,6 +105,7 @@ internal sealed partial class ImportPlan(ParseResult parsed)
             Memory = parsed.GetValue(Memory) ?? (vm.MemoryBytes is { } bytes ? new(WholeMebibytes(bytes)) : DefaultMemory),
             Disks = [.. vm.Disks.Select((_, index) => DiskOf(vm, index, images.ElementAtOrDefault(index), devices))],
             Networks = NetworksOf(vm, devices),
+            CloudInit = Keys.Length > 0 ? new() { SshKeys = Keys } : null,
         };
         spec = spec.Disks.Any(disk => disk.Device == DiskDevice.Ide) ? spec : spec with
         {
@@ -129,13 +144,41 @@ internal sealed partial class ImportPlan(ParseResult parsed)
             ? string.Join(':', bytes.Select(part => $"{part:x2}"))
             : null;
 
-    private static VmDiskSpec DiskOf(ForeignVm vm, int index, DiskImage? image, DeviceChoice devices)
+    /// <summary>No message quotes the text, which may be a private key.</summary>
+    private static IEnumerable<string> KeysIn(string given)
+    {
+        try
+        {
+            bool isFile = !CloudInitRules.PublicKey.IsMatch(given) && !CloudInitRules.PrivateKey.IsMatch(given);
+            string text = isFile ? YamlFile.ReadText(File.OpenRead(given)) : given;
+            return CloudInitData.Of(new() { SshKeys = [text] }, secret: null).SshKeys is [_, ..] keys
+                ? keys
+                : throw new InvalidDataException("the file has no key");
+        }
+        catch (Exception e) when (e is IOException or UnauthorizedAccessException or ArgumentException)
+        {
+            throw new CommandException(
+                ExitCode.Usage, $"{SshKeys.Name} is neither a public key, such as ssh-ed25519 AAAA..., nor a file that you can read");
+        }
+        catch (Exception e) when (e is InvalidDataException or YamlException)
+        {
+            throw new CommandException(ExitCode.Usage, $"{SshKeys.Name}: {e.Message}");
+        }
+    }
+
+    private VmDiskSpec DiskOf(ForeignVm vm, int index, DiskImage? image, DeviceChoice devices)
     {
         ForeignDisk disk = vm.Disks[index];
+        ByteQuantity? wanted = index == 0 && parsed.GetValue(Size) is { } size ? new ByteQuantity(WholeMebibytes(size.Bytes)) : null;
+        if (wanted?.Bytes < image?.VolumeSize.Bytes)
+        {
+            throw new CommandException(ExitCode.Usage, $"{Size.Name}: {image!.Name} needs at least {image.VolumeSize}");
+        }
+
         return new()
         {
             Name = $"{(disk.IsCdrom ? "cd" : "disk")}{vm.Disks.Take(index + 1).Count(other => other.IsCdrom == disk.IsCdrom)}",
-            Size = image?.VolumeSize ?? new(WholeMebibytes(disk.CapacityBytes)),
+            Size = wanted ?? image?.VolumeSize ?? new(WholeMebibytes(disk.CapacityBytes)),
             Source = disk.File is null ? null : new() { Upload = true },
             Device = devices.For(vm.Disks, index),
         };

@@ -76,7 +76,7 @@ internal static class UpCommand
         LocalInstallation local, TimeSpan timeout, CancellationToken token)
     {
         static bool HasEnded(ReplicatedVolumeStatus status) =>
-            (status.HasWantedCopies() && Unapplied(status, UnappliedSpec.Growing) is null) || status.Fill?.Step == FillStep.Failed;
+            (status.HasWantedCopies() && status.Unapplied(UnappliedSpec.Growing) is null) || status.Fill?.Step == FillStep.Failed;
 
         if (await WaitCommand.UntilAsync(local, one: null, HasEnded, timeout, token) is not { } ready)
         {
@@ -99,7 +99,7 @@ internal static class UpCommand
         string[] refusals =
         [
             .. from volume in volumes
-               let refusal = Unapplied(volume.Status, UnappliedSpec.CannotGrow)
+               let refusal = volume.Status.Unapplied(UnappliedSpec.CannotGrow)
                where refusal is not null
                select $"{volume.Name}: {refusal.Message}",
         ];
@@ -129,9 +129,6 @@ internal static class UpCommand
             ? vm.Status is { Record.Plug: null } status
             && (status.Phase == VmPhase.Protected || status.Conditions.Any(condition => condition.Reason == "Suspended"))
             : vm.Status!.Phase == VmPhase.Stopped;
-
-    private static VolumeCondition? Unapplied(ReplicatedVolumeStatus status, string reason) =>
-        status.Conditions.FirstOrDefault(c => c.Type == ConditionType.SpecApplied && c.Reason == reason);
 
     private static async Task<int> RunHereAsync(LocalLayout layout, LocalState state, CancellationToken token)
     {

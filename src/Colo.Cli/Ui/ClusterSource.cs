@@ -4,6 +4,7 @@ using Colo.Cli.Installation;
 using Colo.Cli.Installation.Cluster;
 using Colo.Cli.Nodes;
 using Colo.Contracts;
+using Colo.Kubernetes;
 
 namespace Colo.Cli.Ui;
 
@@ -20,17 +21,17 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
     private Task<Finding[]>? nextCertificates;
     private long certificatesAt;
 
-    public string Silence => "the API server answers slowly, or not at all";
+    public string TimeoutMessage => "the API server answers slowly, or not at all";
 
     public async Task<Overview> ReadAsync(CancellationToken token)
     {
-        cluster.IsStrict = true;
+        (cluster.IsStrict, QuotedCommands.Selection) = (true, sameCluster);
         IReadOnlyList<ListedVolume>? all = wantsAll ? await volumes.TryListAllAsync(token) : null;
         VolumeQuery query = new(volumes, new(Name: null, AllNamespaces: all is not null));
         IReadOnlyList<ListedVolume> shown = all is null ? await query.ReadAsync(token) : await query.ReadClaimsAsync(all, token);
         IEnumerable<ProtectedVirtualMachine> visible = await new VmClient(cluster).ListVisibleAsync(token);
         ProtectedVirtualMachine[] vms = [.. visible.Where(vm => query.Scope is null || query.Scope == vm.Metadata.Namespace)];
-        ViewBuilder views = new(Mode.Cluster, vms, (words, space) => [.. words, "-n", space, .. sameCluster]) { Quoting = InContext };
+        ViewBuilder views = new(Mode.Cluster, vms, (words, space) => [.. words, "-n", space, .. sameCluster]);
         string? warning = await OperatorLease.WarningAsync(cluster, shown, token);
         Safety safety = await SafetyOfAsync(query, shown, token) with { OperatorRuns = () => warning is null };
         return new(
@@ -48,6 +49,11 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
     public async Task<LossSummary> WithoutAsync(string node, CancellationToken token) =>
         (await ClusterForecast.ReadAsync(cluster, await new NodeClient(cluster).ListAsync(null, token), token)).Without(node);
 
+    public async Task<string> ReadUsageAsync(string plural, ObjectMetadata subject, string node, CancellationToken token) =>
+        await ClusterSessions.CallAsync(cluster, () => ApiText.GetAsync(
+            cluster.Client, VmAccessApi.PathOf(subject.Namespace, plural, subject.Name, VmAccessApi.Usage), cluster.Timeout,
+            PodAccess.MaxBytes, token));
+
     /// <summary>The snapshots of claims are in the operator's namespace.</summary>
     private async Task<Safety> SafetyOfAsync(VolumeQuery query, IReadOnlyList<ListedVolume> shown, CancellationToken token)
     {
@@ -58,13 +64,13 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
             : await SnapshotsAsync(query.Scope);
         return new(
             Reading.Of(shown.Select(one => FactsOf(one.Volume ?? Unreadable(one), query.Claims, one))),
-            await Reading.OfOursAsync<Safety.Vm>(cluster, ProtectedVirtualMachine.Plural, query.Scope, token),
-            await Reading.OfOursAsync<SnapshotSchedule>(cluster, SnapshotSchedule.Plural, query.Scope, token),
+            await Reading.ListAsync<Safety.Vm>(cluster, ProtectedVirtualMachine.Plural, query.Scope, token),
+            await Reading.ListAsync<SnapshotSchedule>(cluster, SnapshotSchedule.Plural, query.Scope, token),
             snapshots,
-            await Reading.OfOursAsync<Standby>(cluster, Standby.Plural, scope: null, token));
+            await Reading.ListAsync<Standby>(cluster, Standby.Plural, scope: null, token));
 
         Task<Reading<ReplicatedVolumeSnapshot[]>> SnapshotsAsync(string? scope) =>
-            Reading.OfOursAsync<ReplicatedVolumeSnapshot>(cluster, ReplicatedVolumeSnapshot.Plural, scope, token);
+            Reading.ListAsync<ReplicatedVolumeSnapshot>(cluster, ReplicatedVolumeSnapshot.Plural, scope, token);
     }
 
     private static Safety.Volume FactsOf(ReplicatedVolume volume, Claims claims, ListedVolume listed) =>
@@ -83,11 +89,10 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
         return certificates;
     }
 
-    private string InContext(string message) => QuotedCommands.With(sameCluster, message);
-
     private Finding InContext(Finding finding) => finding with
     {
-        Message = InContext(finding.Message),
+        Message = QuotedCommands.Complete(finding.Message),
+        Remedy = finding.Remedy is { } remedy ? QuotedCommands.Complete(remedy) : null,
         Command = finding.Command is { } command ? $"{command} {QuotedCommands.Join(sameCluster)}".TrimEnd() : null,
     };
 

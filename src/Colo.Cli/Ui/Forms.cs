@@ -10,6 +10,8 @@ internal sealed class Forms(bool isLocal, Func<string[], string, string[]> compl
     private static readonly FieldView Target = new("TARGET", "Backup target of the chart");
     private static readonly FieldView Network = new("NETWORK", "Network: pod, none, BRIDGE or BRIDGE:VLAN", "pod");
 
+    private static readonly FieldView[] Machine = [new("SIZE", "Size of the disk", "32Gi"), new("MEMORY", "Memory", "2Gi"), Network];
+
     private static readonly FieldView[] Folder =
         [new("FOLDER", "Folder with the backups"), new("PASSWORD-FILE", "File with their password")];
 
@@ -17,10 +19,14 @@ internal sealed class Forms(bool isLocal, Func<string[], string, string[]> compl
     [
         Form(
             "Install from an ISO", space, "vm create NAME --iso=FILE --size=SIZE --memory=MEMORY --network=NETWORK",
-            [Name, new(FieldView.File, "ISO image"), new("SIZE", "Size of the disk", "32Gi"), new("MEMORY", "Memory", "2Gi"), Network]),
+            [Name, new(FieldView.File, "ISO image"), .. Machine]),
+        Form(
+            "Start a cloud image", space,
+            "vm import FILE --name=NAME --ssh-key=KEY --size=SIZE --memory=MEMORY --network=NETWORK --devices=virtio --start",
+            [Name, new(FieldView.File, "Cloud image"), new("KEY", "Your public SSH key"), .. Machine]),
         Form(
             "Import a VM", space, "vm import FILE --name=NAME --network=NETWORK",
-            [Name, new(FieldView.File, "OVA, cloud image or other disk"), Network]),
+            [Name, new(FieldView.File, "OVA, or the image of its disk"), Network]),
         Form("Upload a CD", space, "upload FILE NAME --read-only", [Name, new(FieldView.File, "ISO image")]),
     ];
 

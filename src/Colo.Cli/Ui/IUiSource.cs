@@ -1,4 +1,5 @@
 using Colo.Cli.Nodes;
+using Colo.Contracts;
 
 namespace Colo.Cli.Ui;
 
@@ -6,9 +7,14 @@ namespace Colo.Cli.Ui;
 internal interface IUiSource
 {
     /// <summary>The cause and the remedy if a reading does not end.</summary>
-    string Silence { get; }
+    string TimeoutMessage { get; }
 
     Task<Overview> ReadAsync(CancellationToken token);
 
     Task<LossSummary> WithoutAsync(string node, CancellationToken token);
+
+    /// <param name="plural">That of volumes or of VMs.</param>
+    /// <param name="node">The subject's primary.</param>
+    /// <returns>The JSON of a <see cref="Usage"/>.</returns>
+    Task<string> ReadUsageAsync(string plural, ObjectMetadata subject, string node, CancellationToken token);
 }

@@ -4,6 +4,7 @@ using Colo.Cli.Installation.Local;
 using Colo.Cli.Nodes;
 using Colo.Contracts;
 using Colo.Control;
+using Google.Protobuf;
 using Grpc.Core;
 
 namespace Colo.Cli.Ui;
@@ -14,7 +15,10 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
 {
     private static readonly TimeSpan AgentTimeout = TimeSpan.FromSeconds(1);
 
-    public string Silence => "the control loop does not answer, so no volume fails over. Replace it with `coloctl local up`";
+    private readonly BackupFolders folders = new();
+
+    public string TimeoutMessage =>
+        "the control loop does not answer, so no volume fails over. Replace it with `coloctl local up`";
 
     public async Task<Overview> ReadAsync(CancellationToken token)
     {
@@ -26,7 +30,7 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
             [.. vms.Select(views.Of)], nodes)
         {
             Actions = views.Forms.ToCreate(local.Namespace),
-            Findings = [.. SafetyOf(volumes, vms).Judge(certificates: []).Select(Checks.Cleaned)],
+            Findings = [.. (await SafetyOfAsync(volumes, vms)).Judge(certificates: []).Select(Checks.Cleaned)],
         };
     }
 
@@ -38,19 +42,45 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
             LossForecast.Of(node, facts, volumes, vms, controlPlaneStops: null), volume => (volume.Namespace, volume.Name));
     }
 
-    private Safety SafetyOf(ReplicatedVolume[] volumes, IEnumerable<ProtectedVirtualMachine> vms) => new(
-        Reading.Of(volumes.Select(volume => new Safety.Volume(volume.Metadata, volume.Status, new(volume.Spec.ReadOnly)))),
-        Reading.Of(vms.Select(vm => new Safety.Vm(vm.Metadata, vm.Status))),
-        Reading.Of<SnapshotSchedule>([]),
-        Reading.Of(
-            from snapshot in new LocalSnapshotClient(local).Stored
-            where snapshot.IsUsable
-            join volume in volumes on snapshot.VolumeUid equals volume.Metadata.Uid
-            select snapshot.AsObject(volume.Metadata, [])),
-        Reading.Of<Standby>([]))
+    public async Task<string> ReadUsageAsync(string plural, ObjectMetadata subject, string node, CancellationToken token)
     {
-        HowToBackUp = QuotedCommands.WithDirectory("Run `coloctl local backup create VOLUME --to FOLDER --password-file FILE` regularly."),
-    };
+        UsageRequest request = plural == ReplicatedVolume.Plural
+            ? new() { Volume = $"{new VolumeId(subject.Namespace, subject.Name, subject.Uid!)}" }
+            : new() { VmUid = subject.Uid };
+        using AgentConnection agent = new("unix:" + local.Layout.AgentSocket(node));
+        try
+        {
+            return JsonFormatter.Default.Format(await agent.Client.ReadUsageAsync(request, cancellationToken: token));
+        }
+        catch (RpcException e)
+        {
+            throw new CommandException(ExitCode.NotRunning, $"the agent on {node} does not answer ({e.StatusCode})");
+        }
+    }
+
+    /// <summary>A backup counts only while its folder shows it.</summary>
+    private async Task<Safety> SafetyOfAsync(ReplicatedVolume[] volumes, IEnumerable<ProtectedVirtualMachine> vms)
+    {
+        ReplicatedVolumeSnapshot[] backedUp =
+        [
+            .. from snapshot in new LocalSnapshotClient(local).Stored
+               where snapshot is { IsUsable: true, Backup: not null }
+               join volume in volumes on snapshot.VolumeUid equals volume.Metadata.Uid
+               select snapshot.AsObject(volume.Metadata, []),
+        ];
+        IReadOnlySet<BackupStatus> found = await folders.FindAsync([.. backedUp.Select(one => one.Status!.Backup!)]);
+        string? lost = backedUp.Select(one => one.Status!.Backup!).Except(found).FirstOrDefault()?.Target;
+        return new(
+            Reading.Of(volumes.Select(volume => new Safety.Volume(volume.Metadata, volume.Status, new(volume.Spec.ReadOnly)))),
+            Reading.Of(vms.Select(vm => new Safety.Vm(vm.Metadata, vm.Status))),
+            Reading.Of<SnapshotSchedule>([]),
+            Reading.Of(backedUp.Where(one => found.Contains(one.Status!.Backup!))),
+            Reading.Of<Standby>([]))
+        {
+            HowToBackUp = (lost is null ? "" : $"The folder {lost} does not show its last backup. Check its disk or share. ")
+                + QuotedCommands.Complete("Run `coloctl local backup create VOLUME --to FOLDER --password-file FILE` regularly."),
+        };
+    }
 
     private async Task<(ReplicatedVolume[], IReadOnlyList<ProtectedVirtualMachine>, NodeView[])> ReadAllAsync(CancellationToken token) => (
         [.. (await local.Volumes.ListAsync(null, token)).Select(volume => volume.Readable())],

@@ -14,10 +14,10 @@ internal sealed class OverviewCache(IUiSource source, TimeSpan timeout)
     private static readonly TimeSpan Tolerance = TimeSpan.FromSeconds(2.5);
 
     private readonly Lock guard = new();
-    private Task<Reading>? latest;
+    private Task<Entry>? latest;
     private TimeSpan patience = MaxRest;
 
-    private sealed record Reading(Overview Overview, long ReadAt, TimeSpan Rest);
+    private sealed record Entry(Overview Overview, long ReadAt, TimeSpan Rest);
 
     /// <summary>Fails as soon as the reading is late, so that the page stops claiming the former state.</summary>
     public async Task<Overview> GetPromptlyAsync(CancellationToken token)
@@ -28,13 +28,13 @@ internal sealed class OverviewCache(IUiSource source, TimeSpan timeout)
         }
         catch (TimeoutException)
         {
-            throw new CommandException(ExitCode.TimedOut, source.Silence);
+            throw new CommandException(ExitCode.TimedOut, source.TimeoutMessage);
         }
     }
 
     public async Task<Overview> GetAsync(CancellationToken token)
     {
-        Task<Reading> shared;
+        Task<Entry> shared;
         lock (guard)
         {
             bool isUsable = latest is { IsCompleted: false }
@@ -50,7 +50,7 @@ internal sealed class OverviewCache(IUiSource source, TimeSpan timeout)
         };
     }
 
-    private async Task<Reading> ReadAsync()
+    private async Task<Entry> ReadAsync()
     {
         using CancellationTokenSource limit = new(timeout);
         long start = Stopwatch.GetTimestamp();
@@ -63,7 +63,7 @@ internal sealed class OverviewCache(IUiSource source, TimeSpan timeout)
         }
         catch (OperationCanceledException)
         {
-            throw new CommandException(ExitCode.TimedOut, source.Silence);
+            throw new CommandException(ExitCode.TimedOut, source.TimeoutMessage);
         }
     }
 }

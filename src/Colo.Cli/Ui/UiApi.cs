@@ -2,6 +2,7 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Net.WebSockets;
 using System.Text;
+using System.Text.Json;
 using Colo.Cli.Installation;
 using Colo.Cli.VmAccess;
 using Colo.Contracts;
@@ -21,6 +22,9 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
     /// <summary>The newest session of each VM's console.</summary>
     private readonly ConcurrentDictionary<string, WebSocket> consoles = new(StringComparer.Ordinal);
 
+    /// <summary>The running actions, by a key that their dialog has chosen.</summary>
+    private readonly ConcurrentDictionary<string, ActionRun> runs = new(StringComparer.Ordinal);
+
     public async Task<object> AnswerAsync(HttpListenerRequest request, CancellationToken token)
     {
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(token);
@@ -30,20 +34,32 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
             return await overview.GetPromptlyAsync(token);
         }
 
-        Overview now = await overview.GetAsync(token);
         string? id = request.QueryString["id"];
+        if (request is { HttpMethod: "GET", Url.AbsolutePath: "/api/progress" })
+        {
+            return runs.GetValueOrDefault(id ?? "")?.Progress ?? "";
+        }
+
+        Overview now = await overview.GetAsync(token);
         switch (request.HttpMethod, request.Url!.AbsolutePath)
         {
             case ("GET", "/api/history"):
-                return await HistoryAsync(installation, Find(now.Volumes, volume => volume.Id == id).Metadata, limit.Token);
+                return await HistoryAsync(installation, Find(now.Volumes, one => one.Id == id).Metadata, limit.Token);
             case ("GET", "/api/vm-history"):
                 ObjectMetadata vm = Find(now.Vms, one => one.Id == id).Metadata;
                 return new History(await EventsAsync(installation.Vms.EventsAsync(vm.Namespace, vm.Name, limit.Token), vm), null);
+            case ("GET", "/api/usage"):
+                VolumeView volume = Find(now.Volumes, one => one.Id == id);
+                string? primary = volume.Copies.FirstOrDefault(copy => copy.Role == Role.Primary)?.Node;
+                return await UsageAsync(ReplicatedVolume.Plural, volume.Metadata, primary, limit.Token);
+            case ("GET", "/api/vm-usage"):
+                VmView guest = Find(now.Vms, one => one.Id == id);
+                return await UsageAsync(ProtectedVirtualMachine.Plural, guest.Metadata, guest.Node, limit.Token);
             case ("GET", "/api/loss"):
                 return await source.WithoutAsync(Find(now.Nodes ?? [], node => node.Name == id).Name, limit.Token);
             case ("POST", "/api/run"):
                 ActionView[] offered = [.. now.Actions, .. now.Volumes.SelectMany(v => v.Actions), .. now.Vms.SelectMany(v => v.Actions)];
-                return await ActionRun.RunAsync(Find(offered, action => action.Obstacle is null && action.Command == id), request, token);
+                return await RunAsync(Find(offered, action => action.Obstacle is null && action.Command == id), request, token);
             default:
                 throw new CommandException(ExitCode.Usage, "there is no such call");
         }
@@ -88,6 +104,22 @@ internal sealed class UiApi(IInstallation installation, IUiSource source, TimeSp
         return new(
             await EventsAsync(installation.Volumes.EventsAsync(@namespace, name, token), volume),
             snapshots?.Where(row => row.Key.Namespace == @namespace && row.Snapshot.Spec.Volume == name).Select(SnapshotView.Of).ToArray());
+    }
+
+    private async Task<JsonElement> UsageAsync(string plural, ObjectMetadata subject, string? node, CancellationToken token) =>
+        JsonElement.Parse(node is null ? "{}" : await source.ReadUsageAsync(plural, subject, node, token));
+
+    private async Task<ActionResult> RunAsync(ActionView action, HttpListenerRequest request, CancellationToken token)
+    {
+        string key = request.QueryString["run"] ?? "";
+        try
+        {
+            return await (runs[key] = new(action, request)).RunAsync(token);
+        }
+        finally
+        {
+            runs.TryRemove(key, out _);
+        }
     }
 
     private static async Task<EventView[]?> EventsAsync(Task<IReadOnlyList<RecordedEvent>> reading, ObjectMetadata owner) =>

@@ -21,7 +21,7 @@ internal static class UiCommand
     {
         if (installation is LocalInstallation local)
         {
-            return new LocalSource(local, parsed.GetResult(LocalOptions.Dir) is { Implicit: false } ? [$"--dir={local.Layout.Root}"] : []);
+            return new LocalSource(local, QuotedCommands.Selection);
         }
 
         // The kubeconfig's current context may change while the page is open, and an action must not follow it.

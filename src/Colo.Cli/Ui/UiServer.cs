@@ -99,7 +99,7 @@ internal sealed class UiServer : IDisposable
         catch (Exception e) when (e is not OutOfMemoryException && !request.IsWebSocketRequest)
         {
             HttpStatusCode status = e is CommandException { Code: ExitCode.Usage } ? HttpStatusCode.BadRequest : HttpStatusCode.BadGateway;
-            await FailAsync(response, status, e is CommandException ? QuotedCommands.WithDirectory(e.Message) : Cause.Of(e));
+            await FailAsync(response, status, e is CommandException ? QuotedCommands.Complete(e.Message) : Cause.Of(e));
         }
         finally
         {

@@ -18,9 +18,6 @@ internal sealed class ViewBuilder(Mode mode, IEnumerable<ProtectedVirtualMachine
 
     public Forms Forms => new(mode.IsLocal, complete);
 
-    /// <summary>Completes the commands that a message quotes.</summary>
-    public Func<string, string> Quoting { get; init; } = message => message;
-
     public static string IdOf(ObjectMetadata metadata) => $"{metadata.Namespace}/{metadata.Name}";
 
     /// <param name="namespace">That of its claim, if it has one.</param>
@@ -52,8 +49,8 @@ internal sealed class ViewBuilder(Mode mode, IEnumerable<ProtectedVirtualMachine
         ];
         return new(
             volume.Metadata, @namespace, name, vm, phase,
-            Quoting($"{notice} {MissingCopies.ReasonOf(status)}{FailedSourceOf(volume)}".TrimStart()),
-            [.. status.Conditions.Where(c => IsRisk(c) || c == StandbyNotice.SupersededIn(status)).Select(c => Quoting(c.Message))],
+            QuotedCommands.Complete($"{notice} {MissingCopies.ReasonOf(status)}{FailedSourceOf(volume)}".TrimStart()),
+            [.. status.Conditions.Where(c => IsRisk(c) || c == StandbyNotice.SupersededIn(status)).Select(MessageOf)],
             (status.Size ?? volume.Spec.Size).Bytes, volume.Spec.StoragePool, CopiesOf(status),
             status.Resync is { } resync ? new(resync.Percent, resync.BytesRemaining.Bytes, resync.EstimatedFinish) : null,
             ActionView.CommandOf(complete(["status", name], @namespace)), actions)
@@ -77,8 +74,8 @@ internal sealed class ViewBuilder(Mode mode, IEnumerable<ProtectedVirtualMachine
             : migratable.Status == "True" ? null
             : migratable.Message;
         return new(
-            vm.Metadata, status.Phase, Quoting(notice ?? status.Message),
-            [.. status.Conditions.Where(IsRisk).Select(c => Quoting(c.Message))],
+            vm.Metadata, status.Phase, QuotedCommands.Complete(notice ?? status.Message),
+            [.. status.Conditions.Where(IsRisk).Select(MessageOf)],
             vm.Spec.Protection.Mode.ToString(), status.Record.Primary?.Node, status.Addresses ?? [], [.. VolumesOf(vm)],
             status.Record.Machine?.Profile.HasScreen == true, Action("", "status").Command,
             [
@@ -109,6 +106,8 @@ internal sealed class ViewBuilder(Mode mode, IEnumerable<ProtectedVirtualMachine
         volume.Status?.Fill?.Step == FillStep.Failed && Uri.TryCreate(volume.Spec.Source.Url, UriKind.Absolute, out Uri? url)
             ? $" (source: {url.GetComponents(UriComponents.SchemeAndServer | UriComponents.Path, UriFormat.UriEscaped)})"
             : "";
+
+    private static string MessageOf(VolumeCondition condition) => QuotedCommands.Complete(condition.Message);
 
     private static bool IsRisk(VolumeCondition condition) =>
         condition.Type is ConditionType.MountDead or ConditionType.BufferFull or ConditionType.DataDamaged or ConditionType.CopiesDiffered

@@ -34,10 +34,7 @@ internal static class SshClient
 
     /// <summary>ssh expands % in the command, and passes it to a shell.</summary>
     public static string[] RouteThrough(IEnumerable<string> command) =>
-    [
-        "ProxyCommand=" + string.Join(' ', command.Select(word => $"'{word.Replace("'", @"'\''", StringComparison.Ordinal)}'"))
-            .Replace("%", "%%", StringComparison.Ordinal),
-    ];
+        ["ProxyCommand=" + QuotedCommands.Join(command).Replace("%", "%%", StringComparison.Ordinal)];
 
     public static string[] RouteToLocalPort(int port) => ["HostName=127.0.0.1", Invariant($"Port={port}"), "ProxyCommand=none"];
 

@@ -196,7 +196,7 @@ internal static class VmRestoreCommands
         await FillWatch.UntilAllReadyAsync(fills, parsed.GivenTimeout(), token);
         Console.WriteLine($"{installation.NameOf(space, vm.Metadata.Name)} is {(isClone ? "cloned" : "restored")} from {snapshot.Name}"
             + (parsed.GetValue(Start) || vm.Spec.Running ? ""
-                : QuotedCommands.WithDirectory($". Boot it with `{mode.Command} vm start {vm.Metadata.Name}`")));
+                : QuotedCommands.Complete($". Boot it with `{mode.Command} vm start {vm.Metadata.Name}`")));
         await VmRevertCommand.FinishAsync(parsed, installation, vm, parsed.GetValue(Start), new() { [SourceAnnotation] = null }, token);
 
         FillWatch Watch(SnapshotRow source, ObjectKey volume) => backups?.Watch(source, volume) ?? FillWatch.Of(installation, volume);

@@ -32,17 +32,15 @@ internal static class GrowCommand
             TimeSpan timeout = parsed.TimeoutOfRequest();
             IReadOnlyList<ListedVolume> ended = await WaitCommand.UntilAsync(installation, volume, HasEnded, timeout, token)
                 ?? throw await controller.TimedOutAsync(sentence => $"{shown} has not grown yet, and may still do so. {sentence}", token);
-            Console.WriteLine(RefusalIn(ended[0].Status) is { } refusal
+            Console.WriteLine(ended[0].Status.Unapplied(UnappliedSpec.CannotGrow) is { } refusal
                 ? throw new CommandException(ExitCode.Failed, $"{shown} grows as soon as it can: {refusal.Message}")
                 : $"{shown} has {wanted}");
             return ExitCode.Ok;
 
-            bool HasEnded(ReplicatedVolumeStatus status) => status.Size?.Bytes >= wanted.Bytes || RefusalIn(status) is not null;
+            bool HasEnded(ReplicatedVolumeStatus status) =>
+                status.Size?.Bytes >= wanted.Bytes || status.Unapplied(UnappliedSpec.CannotGrow) is not null;
         });
     }
-
-    private static VolumeCondition? RefusalIn(ReplicatedVolumeStatus status) =>
-        status.Conditions.FirstOrDefault(c => c is { Type: ConditionType.SpecApplied, Reason: UnappliedSpec.CannotGrow });
 
     private static async Task RequestAsync(IInstallation installation, ListedVolume volume, ByteQuantity size, CancellationToken token)
     {

@@ -13,6 +13,9 @@ public static class VmAccessApi
     /// <summary>Without a WebSocket, this subresource returns only what the volume says about its size and its fill.</summary>
     public const string Upload = "upload";
 
+    /// <summary>This subresource is no WebSocket. It returns the <see cref="Contracts.Usage"/> of a volume or VM as JSON.</summary>
+    public const string Usage = "usage";
+
     /// <summary>The HTTP status "Too Early". A backup is being opened, so the client repeats its request.</summary>
     public const int OpeningStatus = 425;
 

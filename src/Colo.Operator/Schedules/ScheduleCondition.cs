@@ -27,9 +27,9 @@ internal static class ScheduleCondition
             {
                 Type = ConditionType.Ready,
                 Status = "True",
-                Reason = exceeded is not null ? ScheduleReason.KeepsTooMany
-                    : LateOne(input, now) is null ? ScheduleReason.Scheduled
-                    : ScheduleReason.Late,
+                Reason = LateOne(input, now) is not null ? ScheduleReason.Late
+                    : exceeded is not null ? ScheduleReason.KeepsTooMany
+                    : ScheduleReason.Scheduled,
                 Message = $"Selected {(input.Spec.Vms is null ? "claims" : "VMs")}: {input.Claims.Count}",
             };
         string message = Warnings(input, exceeded, now).Aggregate(state.Message, (text, warning) => $"{text.TrimEnd('.')}. {warning}.");

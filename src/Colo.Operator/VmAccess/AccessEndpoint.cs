@@ -1,6 +1,7 @@
 using System.Net;
 using Colo.Contracts;
 using Colo.Kubernetes;
+using Google.Protobuf;
 using k8s;
 using k8s.Autorest;
 using k8s.Models;
@@ -26,12 +27,20 @@ internal sealed partial class AccessEndpoint(
             }
 
             SessionRoute route = await subresource.RouteAsync(key, context.RequestAborted);
+            using IDisposable share = shares.Take(route.Node, key);
+            if (route.Usage is { } subject)
+            {
+                context.Response.ContentType = "application/json";
+                Usage usage = await tunnels.ReadUsageAsync(route.Node, subject, context.RequestAborted);
+                await context.Response.WriteAsync(JsonFormatter.Default.Format(usage), context.RequestAborted);
+                return;
+            }
+
             if (!context.WebSockets.IsWebSocketRequest)
             {
                 throw new AccessRefusedException(HttpStatusCode.BadRequest, "this subresource needs a WebSocket");
             }
 
-            using IDisposable share = shares.Take(route.Node, key);
             await tunnels.RelayAsync(
                 route,
                 () =>
@@ -60,10 +69,7 @@ internal sealed partial class AccessEndpoint(
         }
     }
 
-    /// <summary>
-    /// The API server has only checked `get`, because a WebSocket starts with a GET. A role that may read everything must not type into a
-    /// guest or read a disk, so this requires `create`.
-    /// </summary>
+    /// <summary>The API server has only checked `get`.</summary>
     private async Task<string> AuthorizeAsync(HttpContext context, ObjectKey key, Subresource subresource)
     {
         if (context.Connection.ClientCertificate is null || registration.Proxy.UserOf(context.Request.Headers) is not { } request)
@@ -73,7 +79,7 @@ internal sealed partial class AccessEndpoint(
 
         request.ResourceAttributes = new()
         {
-            Verb = "create",
+            Verb = subresource.Verb,
             Group = VmAccessApi.Group,
             Version = ReplicatedVolume.Version,
             Resource = subresource.Plural,
@@ -88,7 +94,7 @@ internal sealed partial class AccessEndpoint(
             ? user
             : throw new AccessRefusedException(
                 HttpStatusCode.Forbidden,
-                $"User \"{user}\" cannot create resource \"{subresource.Plural}/{subresource.Name}\" "
+                $"User \"{user}\" cannot {subresource.Verb} resource \"{subresource.Plural}/{subresource.Name}\" "
                 + $"in API group \"{VmAccessApi.Group}\" for {key}");
     }
 

@@ -43,6 +43,21 @@ internal sealed class AgentTunnels(AgentWatcher agents, TimeProvider time, Agent
         return await use(call);
     }
 
+    /// <exception cref="AccessRefusedException">The agent does not answer.</exception>
+    public async Task<Usage> ReadUsageAsync(string node, UsageRequest subject, CancellationToken token)
+    {
+        using GrpcChannel channel = ChannelTo(node);
+        try
+        {
+            CallOptions options = new(deadline: DateTime.UtcNow + AnswerTimeout, cancellationToken: token);
+            return await new Contracts.Agent.AgentClient(channel).ReadUsageAsync(subject, options);
+        }
+        catch (RpcException e)
+        {
+            throw RefusalOf(node, e);
+        }
+    }
+
     /// <exception cref="AccessRefusedException">The agent's address is unknown.</exception>
     public GrpcChannel ChannelTo(string node)
     {
@@ -71,11 +86,14 @@ internal sealed class AgentTunnels(AgentWatcher agents, TimeProvider time, Agent
         }
         catch (RpcException e)
         {
-            throw new AccessRefusedException(HttpStatusCode.BadGateway, e.StatusCode switch
-            {
-                StatusCode.FailedPrecondition => Printable.Of(Cause.Of(e), VolumeStatus.MaxTextLength),
-                _ => $"the agent on {node} does not answer ({e.StatusCode})",
-            });
+            throw RefusalOf(node, e);
         }
     }
+
+    private static AccessRefusedException RefusalOf(string node, RpcException e) => new(HttpStatusCode.BadGateway, e.StatusCode switch
+    {
+        StatusCode.FailedPrecondition => Printable.Of(Cause.Of(e), VolumeStatus.MaxTextLength),
+        StatusCode.Unimplemented => $"the agent on {node} is of an older version",
+        _ => $"the agent on {node} does not answer ({e.StatusCode})",
+    });
 }

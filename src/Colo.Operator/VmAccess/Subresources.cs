@@ -14,7 +14,11 @@ namespace Colo.Operator.VmAccess;
 
 /// <param name="Node">Its agent relays the session.</param>
 /// <param name="Start">The first message to that agent.</param>
-internal sealed record SessionRoute(string Node, VmChunk Start);
+internal sealed record SessionRoute(string Node, VmChunk Start)
+{
+    /// <summary>The single call that takes the place of a session.</summary>
+    public UsageRequest? Usage { get; init; }
+}
 
 /// <param name="RouteAsync">Throws an <see cref="AccessRefusedException"/> if the object cannot be reached.</param>
 internal sealed record Subresource(
@@ -22,6 +26,9 @@ internal sealed record Subresource(
 {
     /// <summary>Answers a request that is no WebSocket.</summary>
     public Func<ObjectKey, CancellationToken, Task<ReplicatedVolume>>? DescribeAsync { get; init; }
+
+    /// <summary>A WebSocket starts with a GET. But a role that may read everything must not type into a guest or read a disk.</summary>
+    public string Verb => Name == VmAccessApi.Usage ? "get" : "create";
 }
 
 /// <summary>The kinds of sessions, and the way to each. It needs no state of the leader.</summary>
@@ -29,6 +36,7 @@ internal sealed class Subresources(
     IKubernetes api, SnapshotSources sources, RestoreSources volumeSnapshots, ClusterWatch cluster, NodeInventory nodes,
     OperatorOptions options)
 {
+    private readonly ResourceClient<ReplicatedVolume> volumes = new(api, ResourceVolumes.Type);
     private readonly ResourceClient<ProtectedVirtualMachine> vms = new(api, VmWatch.Type);
     private readonly ResourceClient<ReplicatedVolumeSnapshot> snapshots = new(api, SnapshotWatch.Type);
 
@@ -40,7 +48,24 @@ internal sealed class Subresources(
         new(ReplicatedVolumeSnapshot.KindName, ReplicatedVolumeSnapshot.Plural, VmAccessApi.Export, RouteToSnapshotAsync),
         new(SnapshotResources.Snapshots.Kind!, VmAccessApi.VolumeSnapshots, VmAccessApi.Export, RouteToVolumeSnapshotAsync),
         .. new UploadSubresources(api, options, IsManaged).All,
+        new(ReplicatedVolume.KindName, ReplicatedVolume.Plural, VmAccessApi.Usage, RouteToUsageOfVolumeAsync),
+        new(ProtectedVirtualMachine.KindName, ProtectedVirtualMachine.Plural, VmAccessApi.Usage, RouteToUsageOfVmAsync),
     ];
+
+    private async Task<SessionRoute> RouteToUsageOfVolumeAsync(ObjectKey key, CancellationToken token) =>
+        (IsManaged(key) ? await volumes.FindAsync(key, token) : null)?.Value switch
+        {
+            null => throw new AccessRefusedException(HttpStatusCode.NotFound, $"the operator manages no volume {key}"),
+            { Status.CurrentPrimary: [_, ..] node, DataUid: var uid } =>
+                new(node, new()) { Usage = new() { Volume = $"{new VolumeId(key.Namespace, key.Name, uid)}" } },
+            _ => throw new AccessRefusedException(HttpStatusCode.Conflict, $"{key.Name} has no primary"),
+        };
+
+    private async Task<SessionRoute> RouteToUsageOfVmAsync(ObjectKey key, CancellationToken token)
+    {
+        SessionRoute route = await RouteToVmAsync(key, VmChannel.Unspecified, token);
+        return route with { Usage = new() { VmUid = route.Start.Target.VmUid } };
+    }
 
     private async Task<SessionRoute> RouteToVmAsync(ObjectKey key, VmChannel channel, CancellationToken token)
     {

@@ -10,6 +10,7 @@ internal sealed class GuestWatch(KeptVm vm, GuestReader reader, GuestClock clock
     private static readonly TimeSpan QmpTimeout = TimeSpan.FromSeconds(5);
 
     private readonly Lock guard = new();
+    private readonly CpuTimes times = new(vm.Directory);
     private readonly HangDetector hang = new(TimeProvider.System);
 
     /// <summary>Null until the first poll of the running guest.</summary>
@@ -30,12 +31,12 @@ internal sealed class GuestWatch(KeptVm vm, GuestReader reader, GuestClock clock
     public async Task RunAsync(CancellationToken stop)
     {
         using GuestAgent agent = new(vm.Directory.Qemu, reader.HandOverAsync) { Guest = vm.Machine.GuestOS };
-        CpuWaits waits = new(vm.Directory);
         while (true)
         {
             await Volatile.Read(ref agentNeeded).Task.WaitAsync(GuestPoll, stop).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             stop.ThrowIfCancellationRequested();
             await FreezeIfRequestedAsync(agent, stop);
+            times.UpdateProcessors();
             bool isExpected = await IsAgentExpectedAsync(stop);
             bool answers = isExpected && await AnswersAsync(agent, stop);
             await Shutdown.AskAsync(answers ? agent : null, stop);
@@ -43,7 +44,7 @@ internal sealed class GuestWatch(KeptVm vm, GuestReader reader, GuestClock clock
             {
                 await CorrectClockAsync(agent, stop);
             }
-            else if (!isExpected || !await TryNoteSilenceAsync(agent, waits, stop))
+            else if (!isExpected || !await TryNoteSilenceAsync(agent, stop))
             {
                 hang.Excuse();
             }
@@ -67,10 +68,14 @@ internal sealed class GuestWatch(KeptVm vm, GuestReader reader, GuestClock clock
         report.Freeze = received.FreezeId == 0 ? null : AcceptFreeze(received);
         (report.IsTerminating, report.ClockFault, report.HasAskedGuest) = (Shutdown.IsTerminating, clock.Fault, addresses is not null);
         report.Addresses.Add(addresses ?? []);
+        if (IsLive && times.Processors is { } processors)
+        {
+            report.Processors = processors;
+        }
     }
 
     /// <returns>False if the silence proves nothing.</returns>
-    private async Task<bool> TryNoteSilenceAsync(GuestAgent agent, CpuWaits waits, CancellationToken stop)
+    private async Task<bool> TryNoteSilenceAsync(GuestAgent agent, CancellationToken stop)
     {
         // A guest also falls silent while a disk stalls. Only a recent order says whether one does. A migration throttles it.
         TimeSpan limit = vm.Orders.Latest.Order.HangTimeout?.ToTimeSpan() ?? TimeSpan.Zero;
@@ -84,7 +89,7 @@ internal sealed class GuestWatch(KeptVm vm, GuestReader reader, GuestClock clock
         try
         {
             GuestCounters activity = await vm.Qemu.ReadActivityAsync(vm.Networks.CountSentPackets(), stop).WaitAsync(QmpTimeout, stop);
-            hang.NoteSilence(vm.Qemu.Resets, activity, waits.Take(), agent.IsBlocked, limit);
+            hang.NoteSilence(vm.Qemu.Resets, activity, times.TakeWait(), agent.IsBlocked, limit);
             return true;
         }
         catch (Exception e) when (e is IOException or TimeoutException)

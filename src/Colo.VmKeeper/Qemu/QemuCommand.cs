@@ -59,13 +59,12 @@ internal static class QemuCommand
 
         // QEMU 9.1 has renamed the option.
         string findOption = $"case $({Quote(qemu)} -help) in *-runas*) as='-runas ' ;; *) as='-run-with user=' ;; esac";
-        string sampler = words.Any(word => word.Contains(AgentSocketName, StringComparison.Ordinal)) ? CpuWaits.Sampler : "";
         string findFirmware = line.Contains(QemuFiles.FirmwareMark, StringComparison.Ordinal) ? FindFirmware(qemu) : "";
         line = line.Replace(QemuFiles.FirmwareMark, "'\"$firmware\"'", StringComparison.Ordinal);
         string setZone = words.Any(word => word.StartsWith(LocalClock, StringComparison.Ordinal)) ? SetZone(timeZone) : "";
         string tpm = words.Contains(Swtpm.Backend, StringComparer.Ordinal) ? Swtpm.StartScript(qemu, user) : "";
         string holder = words.Contains("-netdev", StringComparer.Ordinal) ? HolderProcess.StartScript(user) : "";
-        return $"{checkPlugin}{findFirmware}{setZone}{tpm}{sampler}{holder}{FindVhost}\n{findOffloads}{PreloadFor(words)}"
+        return $"{checkPlugin}{findFirmware}{setZone}{tpm}{CpuTimes.Sampler}{holder}{FindVhost}\n{findOffloads}{PreloadFor(words)}"
             + (user is null ? $"exec {line}\n" : $"{findOption}\nexec {line} ${{as}}{user}:{user}\n");
     }
 

@@ -1,6 +1,6 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { call } from "../api";
+import { call, usePolled } from "../api";
 import type { Action } from "../model";
 import { Badge, Command } from "./basics";
 
@@ -11,6 +11,7 @@ const EFFECTS: Record<string, string> = {
     Migrate: "The guest moves to another node of its disks, and keeps running.",
     Grow: "A volume can never shrink again.",
     Restore: "The original stays as it is.",
+    "Start a cloud image": "The image's default user gets the key.",
     "Import a VM": "The VM stays off until you start it. Power the original off first.",
 };
 
@@ -33,6 +34,7 @@ export function Confirmation({ action, name, onClose }: { action: Action; name?:
     const [values, setValues] = useState(Object.fromEntries(action.fields.map((field) => [field.name, field.default])));
     const [file, setFile] = useState<File>();
     const [state, setState] = useState<Result | "running">();
+    const [key] = useState(() => crypto.randomUUID());
     useEffect(() => dialog.current?.showModal(), []);
     const change = (field: string, input: HTMLInputElement): void => {
         if (field === FILE) setFile(input.files?.[0]);
@@ -43,7 +45,7 @@ export function Confirmation({ action, name, onClose }: { action: Action; name?:
         event.preventDefault();
         setState("running");
         dialog.current?.querySelector<HTMLElement>(".buttons button")?.focus();
-        const result = call<Result>("POST", "run", { ...values, id: action.command }, file);
+        const result = call<Result>("POST", "run", { ...values, id: action.command, run: key }, file);
         setState(await result.catch((error: Error) => ({ succeeded: false, output: error.message })));
     };
     return (
@@ -64,9 +66,7 @@ export function Confirmation({ action, name, onClose }: { action: Action; name?:
                 <p class="muted">{EFFECTS[action.label.replace(/ to .*/, "")]} The command is:</p>
                 <Command text={filled(action.command, values)} />
                 <div role="status">
-                    {state === "running" && (
-                        <p>Running. Closing this dialog does not stop it.{file && " Keep the page open for the upload."}</p>
-                    )}
+                    {state === "running" && <Running run={key} hasFile={Boolean(file)} />}
                     {typeof state === "object" && (
                         <>
                             <p>
@@ -87,5 +87,15 @@ export function Confirmation({ action, name, onClose }: { action: Action; name?:
                 </div>
             </form>
         </dialog>
+    );
+}
+
+function Running({ run, hasFile }: { run: string; hasFile: boolean }): JSX.Element {
+    const { value: progress } = usePolled<string>("progress", run, 500);
+    return (
+        <>
+            <p>Running. Closing this dialog does not stop it.{hasFile && " Keep the page open for the upload."}</p>
+            <pre aria-live="off">{progress}</pre>
+        </>
     );
 }

@@ -43,17 +43,14 @@ export const changing = (change: (overview: Overview) => void) => (page: Page) =
         await route.fulfill({ json });
     });
 
-/** Two real agents, `coloctl local ui`, and Chromium. */
-export class Site {
-    folder = "";
+/** A command that serves the page, and Chromium. */
+export class Served {
     address = "";
     server?: ChildProcess;
     private browser?: Browser;
 
-    async start(...volumes: object[]): Promise<void> {
-        this.folder = await mkdtemp(join(tmpdir(), "colo-ui-"));
-        await this.apply(["up"], ...volumes);
-        const server = spawn(coloctl, ["local", "ui", "--dir", this.state], { stdio: ["ignore", "pipe", "inherit"] });
+    async serve(program: string, ...args: string[]): Promise<void> {
+        const server = spawn(program, args, { stdio: ["ignore", "pipe", "inherit"] });
         this.server = server;
         [this.address] = await once(createInterface(server.stdout), "line", { signal: AbortSignal.timeout(LIMIT_MILLISECONDS) });
         this.browser = await chromium.launch({
@@ -67,6 +64,31 @@ export class Site {
     async stop(): Promise<void> {
         await this.browser?.close();
         this.server?.kill();
+    }
+
+    /** Each page has a browser profile of its own. */
+    async open(route = "/", prepare?: (page: Page) => unknown): Promise<Page> {
+        const page = await (this.browser as Browser).newPage();
+        page.setDefaultTimeout(LIMIT_MILLISECONDS);
+        await prepare?.(page);
+        await page.goto(this.address);
+        await page.goto(`${new URL(this.address).origin}/#${route}`);
+        return page;
+    }
+}
+
+/** Two real agents and `coloctl local ui`. */
+export class Site extends Served {
+    folder = "";
+
+    async start(...volumes: object[]): Promise<void> {
+        this.folder = await mkdtemp(join(tmpdir(), "colo-ui-"));
+        await this.apply(["up"], ...volumes);
+        await this.serve("env", `TMPDIR=${this.folder}`, coloctl, "local", "ui", "--dir", this.state);
+    }
+
+    async stop(): Promise<void> {
+        await super.stop();
         await this.local("down", "--delete-data");
         await rm(this.folder, { recursive: true });
     }
@@ -107,16 +129,6 @@ export class Site {
         await this.local(...command, "-f", file, "--timeout", `${LIMIT_MILLISECONDS}ms`);
     }
 
-    /** Each page has a browser profile of its own. */
-    async open(route = "/", prepare?: (page: Page) => unknown): Promise<Page> {
-        const page = await (this.browser as Browser).newPage();
-        page.setDefaultTimeout(LIMIT_MILLISECONDS);
-        await prepare?.(page);
-        await page.goto(this.address);
-        await page.goto(`${new URL(this.address).origin}/#${route}`);
-        return page;
-    }
-
     get state(): string {
         return join(this.folder, "state");
     }
@@ -125,6 +137,8 @@ export class Site {
 /** Types a command into the console until it prints the answer, because the guest ignores keys until it has booted. */
 export async function ask(page: Page, command: string, answer: string): Promise<void> {
     const rows = page.locator(".xterm-rows");
+    // Keys before the connection are lost, which would leave half a command.
+    await rows.getByText("#").first().waitFor();
     for (let tries = 0; tries < 30; tries++) {
         await page.keyboard.press("Control+u");
         await page.keyboard.type(`\n${command}\n`);
@@ -147,4 +161,19 @@ export async function act(page: Page, label: string, values: Record<string, stri
     if ((await dialog.locator(".badge").innerText()) !== "Done") throw new Error(await dialog.innerText());
     await dialog.getByRole("button", { name: "Close" }).click();
     return command;
+}
+
+/** Waits until a graph's present value of this line is above zero. */
+export const graphRises = (page: Page, title: string, line: string) =>
+    page
+        .getByRole("figure", { name: title })
+        .getByText(new RegExp(`^${line} [0.]*[1-9]`))
+        .waitFor();
+
+/** Saves the page in both themes, if COLO_SCREENSHOTS names a folder. */
+export async function shoot(page: Page, name: string): Promise<void> {
+    for (const colorScheme of process.env.COLO_SCREENSHOTS ? (["dark", "light"] as const) : []) {
+        await page.emulateMedia({ colorScheme });
+        await page.screenshot({ path: `${process.env.COLO_SCREENSHOTS}/${name}-${colorScheme}.png`, fullPage: true });
+    }
 }

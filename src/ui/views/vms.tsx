@@ -4,6 +4,7 @@ import { stateOf, toneOf, worstFirst } from "../health";
 import type { Action, Vm, Volume } from "../model";
 import { Buttons, Heading } from "../parts/actions";
 import { Badge, Empty, linkTo, Section, Table } from "../parts/basics";
+import { Graphs } from "../parts/graphs";
 import { Guest } from "../parts/guest";
 import { Events, useHistory } from "../parts/history";
 import { VolumeTable } from "./volumes";
@@ -42,6 +43,7 @@ export function VmPage({ vm, volumes }: { vm: Vm; volumes: Volume[] }): JSX.Elem
             <Section title="Guest">
                 <Guest vm={vm} />
             </Section>
+            <Graphs name="vm-usage" id={vm.id} />
             <Section title="Details">
                 <dl class="card details">
                     {vm.details.map(({ key, value }) => (

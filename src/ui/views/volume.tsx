@@ -4,6 +4,7 @@ import { isDamaged, toneOf, toneOfCopy } from "../health";
 import type { Copy, Snapshot, Volume } from "../model";
 import { Heading } from "../parts/actions";
 import { Badge, Empty, Section, Table, Time } from "../parts/basics";
+import { Graphs } from "../parts/graphs";
 import { Events, Missing, useHistory } from "../parts/history";
 
 export function VolumePage({ volume }: { volume: Volume }): JSX.Element {
@@ -26,6 +27,7 @@ export function VolumePage({ volume }: { volume: Volume }): JSX.Element {
                     </label>
                 )}
             </Section>
+            <Graphs name="usage" id={volume.id} />
             <Section title="Snapshots and backups">
                 {snapshots ? <Snapshots snapshots={snapshots} /> : <Missing history={history} />}
             </Section>

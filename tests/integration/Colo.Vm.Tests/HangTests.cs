@@ -31,7 +31,7 @@ public sealed class HangTests
         using TempDirectory root = new(onTmpfs: true);
         VmDirectory directory = new(root.File("s"), "vm", 1);
         Directory.CreateDirectory(directory.Qemu);
-        CpuWaits waits = new(directory);
+        CpuTimes times = new(directory);
 
         After("a 1000000000\nb 9000000000\n").ShouldBe(0);
         After("").ShouldBe(0);
@@ -39,8 +39,29 @@ public sealed class HangTests
 
         double After(string sample)
         {
-            File.WriteAllText(Path.Combine(directory.Qemu, CpuWaits.FileName), sample);
-            return waits.Take().TotalSeconds;
+            File.WriteAllText(Path.Combine(directory.Qemu, CpuTimes.FileName), sample);
+            return times.TakeWait().TotalSeconds;
+        }
+    }
+
+    [Fact]
+    public void The_busy_processors_follow_from_two_whole_samples()
+    {
+        using TempDirectory root = new(onTmpfs: true);
+        VmDirectory directory = new(root.File("s"), "vm", 1);
+        Directory.CreateDirectory(directory.Qemu);
+        CpuTimes times = new(directory);
+
+        After("a 1\n100.50 1000 200\n").ShouldBeNull();
+        After("a 1\n102.50 1250 250\n").ShouldBe(1.5);
+        string[] ignored = ["", "a 1\n", "a 1\n102.50 1250 250\n", "104.50 1250 2", "104.50 NaN 1e999\n"];
+        ignored.Select(After).ShouldAllBe(processors => processors == 1.5);
+
+        double? After(string sample)
+        {
+            File.WriteAllText(Path.Combine(directory.Qemu, CpuTimes.FileName), sample);
+            times.UpdateProcessors();
+            return times.Processors;
         }
     }
 }

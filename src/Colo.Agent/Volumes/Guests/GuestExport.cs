@@ -53,6 +53,12 @@ public sealed class GuestExport(NbdExport export, NbdServer server, TimeProvider
     private static Contracts.OpCounters Of(NbdExportMetrics metrics, NbdOperation operation)
     {
         NbdOperationSnapshot snapshot = metrics.Snapshot(operation);
-        return new() { Requests = snapshot.Requests, Bytes = snapshot.Bytes, Errors = snapshot.Errors };
+        return new()
+        {
+            Requests = snapshot.Requests,
+            Bytes = snapshot.Bytes,
+            Errors = snapshot.Errors,
+            Seconds = snapshot.TotalTime.TotalSeconds,
+        };
     }
 }

@@ -33,7 +33,7 @@ internal sealed class LocalVolumes(LocalInstallation local) : IVolumes
             ListedVolume[] volumes = [.. reports.Select(Listed).Where(volume => name is null || volume.Name == name)];
             yield return volumes.Length == 0 && name is not null
                 ? throw LocalInstallation.Missing("volume", name, state.Volumes.Select(volume => volume.Name))
-                : new(volumes, new(), reply is null ? QuotedCommands.WithDirectory(LoopNotRunning) : null);
+                : new(volumes, new(), reply is null ? QuotedCommands.Complete(LoopNotRunning) : null);
         }
     }
 
@@ -53,7 +53,7 @@ internal sealed class LocalVolumes(LocalInstallation local) : IVolumes
         .. from report in (await local.CallAsync(new(ControlVerb.ListVolumes, name), token)).Volumes
            from happened in report.Events
            orderby happened.Time
-           select happened with { Volume = report.Volume.Metadata.Name, Message = QuotedCommands.WithDirectory(happened.Message) },
+           select happened with { Volume = report.Volume.Metadata.Name, Message = QuotedCommands.Complete(happened.Message) },
     ];
 
     public async Task<ReplicatedVolume> DescribeUploadAsync(string name, CancellationToken token)
@@ -83,9 +83,9 @@ internal sealed class LocalVolumes(LocalInstallation local) : IVolumes
         {
             Status = status with
             {
-                Message = QuotedCommands.WithDirectory(status.Message),
-                Conditions = [.. status.Conditions.Select(one => one with { Message = QuotedCommands.WithDirectory(one.Message) })],
-                Fill = status.Fill is { } fill ? fill with { Message = QuotedCommands.WithDirectory(fill.Message) } : null,
+                Message = QuotedCommands.Complete(status.Message),
+                Conditions = [.. status.Conditions.Select(one => one with { Message = QuotedCommands.Complete(one.Message) })],
+                Fill = status.Fill is { } fill ? fill with { Message = QuotedCommands.Complete(fill.Message) } : null,
             },
         };
         JsonObject document = JsonSerializer.SerializeToNode(volume, VolumeDocument.JsonOptions)!.AsObject();

@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdir, writeFile } from "node:fs/promises";
+import { once } from "node:events";
+import { mkdir, readdir, rename, writeFile } from "node:fs/promises";
+import { request } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { setInterval } from "node:timers/promises";
 import { act, headline, repository, run, Site, volume } from "../site.ts";
 
 const site = new Site();
@@ -18,6 +21,21 @@ after(() => site.stop());
 async function io(name: string, command: string): Promise<void> {
     await run("qemu-io", "-f", "raw", "-c", command, (await site.status("status", name)).endpoint.uri);
 }
+
+test("a backup counts only while its folder shows it", async () => {
+    const page = await site.open("/volumes/default/db");
+    await act(page, "Back up", backups);
+    await page.getByRole("link", { name: "Overview" }).click();
+    await headline(page, "Everything is safe");
+
+    await rename(`${backups.Folder}`, `${backups.Folder} away`);
+
+    await headline(page, "Backups need attention");
+    await page.getByText(/my backups does not show its last backup/).waitFor();
+    await rename(`${backups.Folder} away`, `${backups.Folder}`);
+    await headline(page, "Everything is safe");
+    await page.close();
+});
 
 test("a volume grows, and its backup is restored under a new name", async () => {
     await io("db", "write -P 7 0 1M");
@@ -71,4 +89,66 @@ test("a VM is installed from an uploaded ISO, and gets another CD", async () => 
     await act(page, await page.getByRole("button", { name: /^Eject/ }).innerText());
     await page.getByText("is not available: the drive is empty").waitFor();
     await page.close();
+});
+
+test("a cloud image boots with its key, and the dialog shows the progress", async () => {
+    const image = join(site.folder, "cloud.qcow2");
+    const key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGmUbZ1iSRo8kVUyiVyDmsCuJ2KZ9kk2B0sBSJbAc7Xq me@home";
+    await run("qemu-img", "create", "-f", "qcow2", image, "32M");
+    const page = await site.open("/vms");
+    const progress = page.locator("pre[aria-live=off]", { hasText: /\w/ }).waitFor();
+
+    await act(page, "Start a cloud image", {
+        Name: "cloud",
+        "Cloud image": image,
+        SSH: key,
+        "Size of": "64Mi",
+        Memory: "128Mi",
+        Network: "none",
+    });
+
+    await progress;
+    const { spec } = JSON.parse(await site.local("vm", "status", "cloud", "-o", "json"));
+    assert.deepEqual([spec.cloudInit.sshKeys, spec.disks[0].size, spec.running], [[key], "64Mi", true]);
+    await page.close();
+});
+
+test("an uploaded OVA becomes a VM", async () => {
+    await run("qemu-img", "create", "-f", "vmdk", "-o", "subformat=streamOptimized", join(site.folder, "erp.vmdk"), "8M");
+    await writeFile(
+        join(site.folder, "erp.ovf"),
+        `<Envelope xmlns="http://schemas.dmtf.org/ovf/envelope/1" xmlns:ovf="http://schemas.dmtf.org/ovf/envelope/1">
+        <References><File ovf:id="f" ovf:href="erp.vmdk"/></References>
+        <DiskSection><Disk ovf:diskId="d" ovf:fileRef="f" ovf:capacity="8388608"/></DiskSection>
+        <VirtualSystem ovf:id="erp"><VirtualHardwareSection>
+        <Item><ResourceType>3</ResourceType><VirtualQuantity>3</VirtualQuantity></Item>
+        <Item><ResourceType>17</ResourceType><HostResource>ovf:/disk/d</HostResource></Item>
+        </VirtualHardwareSection></VirtualSystem></Envelope>`,
+    );
+    await run("tar", "-C", site.folder, "-cf", join(site.folder, "erp.ova"), "erp.ovf", "erp.vmdk");
+    const page = await site.open("/vms");
+
+    await act(page, "Import a VM", { Name: "erp", OVA: join(site.folder, "erp.ova") });
+
+    assert.equal(JSON.parse(await site.local("vm", "status", "erp", "-o", "json")).spec.cpu.cores, 3);
+    await page.close();
+});
+
+test("the death of the command removes its upload", async () => {
+    const { origin, hash } = new URL(site.address);
+    const headers = { Authorization: `Bearer ${hash.split("=")[1]}` };
+    const { actions } = await (await fetch(`${origin}/api/overview`, { headers })).json();
+    const query = new URLSearchParams({ id: actions.at(-1).command, NAME: "half", FILE: "half.iso" });
+    const uploads = async (): Promise<number> => (await readdir(site.folder)).filter((name) => name.startsWith("colo-upload-")).length;
+    const until = async (count: number): Promise<void> => {
+        for await (const _ of setInterval(50, undefined, { signal: AbortSignal.timeout(90000) })) if ((await uploads()) === count) return;
+    };
+    const upload = request(`${origin}/api/run?${query}`, { method: "POST", headers: { ...headers, "Content-Length": 1000 } });
+    const cut = once(upload, "error");
+    upload.write("half");
+    await until(1);
+
+    site.server?.kill("SIGKILL");
+
+    await Promise.all([cut, until(0)]);
 });

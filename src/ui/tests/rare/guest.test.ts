@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Page } from "playwright-core";
-import { act, ask, changing, headline, Site } from "../site.ts";
+import { act, ask, changing, graphRises, headline, Site } from "../site.ts";
 
 const site = new Site();
 before(() => site.startVm());
@@ -16,6 +16,21 @@ async function open(channel: string, prepare?: (page: Page) => unknown): Promise
 /** Collects the bytes that the page sends to the guest. */
 const recording = (sent: Buffer[]) => (page: Page) =>
     page.on("websocket", (socket) => socket.on("framesent", ({ payload }) => sent.push(Buffer.from(payload))));
+
+test("the graphs show a guest's processor, and the writes to its disk", async () => {
+    const page = await site.open("/vms/default/erp");
+    await page.getByRole("button", { name: "Open the console" }).click();
+    await ask(page, "echo ready $((6 * 7))", "ready 42");
+
+    await page.keyboard.type("while [ ! -e /done ]; do date >/data/load; sync; done &\n");
+
+    await graphRises(page, "Busy processors", "busy");
+    await graphRises(page, "Operations per second", "write");
+    const disk = await site.open("/volumes/default/data");
+    await graphRises(disk, "Mean latency", "flush");
+    await ask(page, "touch /done; wait; echo ended $((6 * 7))", "ended 42");
+    await Promise.all([page.close(), disk.close()]);
+});
 
 test("a second tab types nothing, and only it follows a migration", async () => {
     let sockets = 0;

@@ -54,6 +54,8 @@ internal sealed class BackupTarget : IAsyncDisposable
         await cluster.HealthyAsync();
     }
 
+    public Task DamageAsync() => bucket.DamageAsync();
+
     public Task HangDuringAsync(Func<Task> work) => bucket.HangDuringAsync(work);
 
     /// <summary>Runs the commands below a heading of a page in docs/tasks.</summary>

@@ -1,3 +1,4 @@
+using System.Xml.Linq;
 using Colo.Testing;
 
 namespace Colo.Cluster.Lab;
@@ -55,17 +56,35 @@ internal sealed class Bucket : IAsyncDisposable
         }
     }
 
+    /// <summary>Overwrites each file that holds data of a backup.</summary>
+    public async Task DamageAsync()
+    {
+        XElement listing = XElement.Parse((await SendAsync($"{Name}?list-type=2")).EnsureSuccess());
+        string[] packs =
+            [.. listing.Descendants(listing.Name.Namespace + "Key").Select(key => key.Value).Where(key => key.Contains("/data/"))];
+        packs.ShouldNotBeEmpty();
+        foreach (string pack in packs)
+        {
+            (await PutAsync($"{Name}/{pack}", "rotten")).ShouldBeNull();
+        }
+    }
+
     public async ValueTask DisposeAsync()
     {
         await (server?.DisposeAsync() ?? ValueTask.CompletedTask);
         directory.Dispose();
     }
 
-    private async Task<string?> PutAsync(string path, string content) => await Tool.RunAsync(
+    private async Task<string?> PutAsync(string path, string content) =>
+        await SendAsync(path, "--request", "PUT", "--header", "Content-Type: text/plain", "--data", content) is { ExitCode: not 0 } failed
+            ? failed.Output + failed.Error + server!.Error
+            : null;
+
+    private Task<ToolResult> SendAsync(string path, params string[] options) => Tool.RunAsync(
         "curl",
         [
-            "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--request", "PUT", "--aws-sigv4", $"aws:amz:{Region}:s3",
+            "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--aws-sigv4", $"aws:amz:{Region}:s3",
             "--user", $"{AccessKey}:{SecretKey}", "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--max-time", "20",
-            "--header", "Content-Type: text/plain", "--data", content, $"{Endpoint}/{path}",
-        ]) is { ExitCode: not 0 } failed ? failed.Output + failed.Error + server!.Error : null;
+            .. options, $"{Endpoint}/{path}",
+        ]);
 }

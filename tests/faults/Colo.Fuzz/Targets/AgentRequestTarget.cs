@@ -51,7 +51,7 @@ internal sealed class AgentRequestTarget : IFuzzTarget
             volumes, filler: null!, snapshots: null!, new PrepareParser(options, ClusterAccess.Open(options)),
             new StatusBroadcaster(), node,
             new VmDirectories(options, TimeProvider.System), new(NullLogger<Agent.Network.MemoryRelay>.Instance),
-            new(NullLogger<Agent.Network.GuestArrivals>.Instance), lifetime, options, TimeProvider.System,
+            new(NullLogger<Agent.Network.GuestArrivals>.Instance), usage: null!, lifetime, options, TimeProvider.System,
             NullLogger<AgentService>.Instance);
         calls =
         [

@@ -8,6 +8,7 @@ namespace Colo.Cli.Tests.Imports;
 public sealed class ImportInputTests
 {
     private const string Mapped = "--network=VM Network=br0";
+    private const string Key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGmUbZ1iSRo8kVUyiVyDmsCuJ2KZ9kk2B0sBSJbAc7Xq me@home";
     private const string Flat = "qemu-img create -qf vmdk -o subformat=monolithicFlat d.vmdk 1M";
 
     [Theory]
@@ -159,6 +160,35 @@ public sealed class ImportInputTests
         await files.RunAsync(write);
 
         await ShouldRejectAsync(cause, "upload", files.File(name), "disk");
+    }
+
+    [Theory]
+    [InlineData("")]
+    [InlineData($"printf '\\xef\\xbb\\xbf# mine\\r\\n{Key}\\r\\n\\r\\n' >key.pub")]
+    [InlineData($"echo '{Key}' | iconv -t UTF-16 >key.pub")]
+    public async Task A_cloud_image_gets_a_key_and_a_larger_disk(string write)
+    {
+        using Appliance files = await Appliance.CreateAsync();
+        await files.RunAsync(write);
+        string key = write.Length == 0 ? Key : files.File("key.pub");
+
+        VmSpec spec = (await ReadAsync(files.File("boot.img"), "--size=1Gi", "--ssh-key", key)).Vm.Spec;
+
+        spec.CloudInit!.SshKeys.ShouldBe([Key]);
+        $"{spec.Disks[0].Size}".ShouldBe("1Gi");
+    }
+
+    [Theory]
+    [InlineData("--size=1Mi", "data.img needs at least 8Mi")]
+    [InlineData("--ssh-key=ssh-ed25519 cut", "neither a public key")]
+    [InlineData("--ssh-key=-----BEGIN OPENSSH PRIVATE KEY-----", "contains a private key")]
+    [InlineData("--ssh-key=/dev/null", "the file has no key")]
+    [InlineData("--ssh-key=/dev/zero", "the file is larger than")]
+    public async Task A_wrong_key_or_size_is_rejected(string option, string cause)
+    {
+        using Appliance files = await Appliance.CreateAsync();
+
+        await ShouldRejectAsync(cause, "vm", "import", files.File("data.img"), option);
     }
 
     private static async Task<(ProtectedVirtualMachine Vm, string Notes)> ReadAsync(params string[] arguments)
