@@ -19,7 +19,7 @@ export const count = (number: number, noun: string): string => `${number.toLocal
 
 /** The product's messages are parts of sentences. Their first word may be a name, which keeps its case. */
 export const sentence = (message: string): string =>
-    message.replace(/^(the|a|an|each|there|snapshots|it|its|no|this) /, capital).replace(/[^.]$/, "$&.");
+    message.replace(/^(the|a|an|each|there|snapshots|it|its|no|this|valid) /, capital).replace(/[^.]$/, "$&.");
 
 /** Turns a name such as NotProtected into words. */
 export const words = (name: string): string =>

@@ -61,6 +61,7 @@ public static class AgentHost
         app.MapGrpcReflectionService();
         CollectorRegistry registry = app.Services.GetRequiredService<CollectorRegistry>();
         app.MapGet("/metrics", new SharedMetrics(registry, TimeProvider.System).WriteAsync);
+        app.MapGet("/usage", app.Services.GetRequiredService<UsageLog>().WriteOfVolumeAsync);
         app.MapHealthChecks("/readyz");
         app.MapHealthChecks("/healthz", new HealthCheckOptions { Predicate = _ => false });
         if (!options.Tls.RequestsCertificate)

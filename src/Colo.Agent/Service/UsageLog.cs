@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Colo.Agent.Volumes;
 using Colo.Contracts;
+using Google.Protobuf;
 
 namespace Colo.Agent.Service;
 
@@ -32,6 +33,10 @@ public sealed class UsageLog(IReplicaRegistry replicas, TimeProvider time) : Bac
         using Lock.Scope held = guard.EnterScope();
         return new() { StepSeconds = Interval.TotalSeconds, Steps = { (steps.GetValueOrDefault(subject) ?? []).Select(Describe) } };
     }
+
+    /// <summary>Answers /usage?volume=NAMESPACE/NAME/UID without credentials, because /metrics has the same counters.</summary>
+    public Task WriteOfVolumeAsync(HttpContext context) =>
+        context.Response.WriteAsync(JsonFormatter.Default.Format(Read(new() { Volume = $"{context.Request.Query["volume"]}" })));
 
     internal void Record(IEnumerable<VolumeStatus> volumes)
     {

@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Globalization;
 using Colo.Cli.Installation.Cluster;
 using Colo.Contracts;
-using Colo.Kubernetes;
 using k8s.Models;
 
 namespace Colo.Cli.Doctor;
@@ -36,20 +35,9 @@ internal static class CertificateCheck
         return [.. found.Distinct().OrderBy(finding => finding.Node, StringComparer.Ordinal)];
     }
 
-    /// <summary>The ColoNodes name the operator's namespace. A tenant's pod with the same labels must not count.</summary>
-    private static async Task<V1Pod[]> ListAsync(ClusterConnection cluster, CancellationToken token)
-    {
-        ColoNode[] nodes = await InstalledObjects.ListAsync(cluster, NodeClient.Type, new(), token);
-        ListOptions own = new()
-        {
-            Namespace = nodes.FirstOrDefault()?.Metadata.Namespace
-                ?? throw new NotCheckedException("No operator has published the nodes.", NotCheckedException.NeedsRepair),
-            LabelSelector = $"{Workloads.ComponentLabel} in (operator,agent)",
-        };
-        return
-        [
-            .. (await InstalledObjects.ListAsync(cluster, ResourceTypes.Pods, own, token))
-                .Where(pod => pod.IsReady() && pod.Spec.Flag("--tls-certificate-file").Concat(pod.Spec.Flag("--tls-directory")).Any()),
-        ];
-    }
+    private static async Task<V1Pod[]> ListAsync(ClusterConnection cluster, CancellationToken token) =>
+    [
+        .. (await new PodAccess(cluster).ListAsync("operator,agent", node: null, token))
+            .Where(pod => pod.IsReady() && pod.Spec.Flag("--tls-certificate-file").Concat(pod.Spec.Flag("--tls-directory")).Any()),
+    ];
 }

@@ -18,12 +18,30 @@ internal sealed class PodAccess(ClusterConnection cluster)
     public Task<string> LogAsync(V1Pod pod, string container, bool previous, int lines, CancellationToken token) => GetAsync(
         $"{PathOf(pod)}/log?container={container}&previous={(previous ? "true" : "false")}&tailLines={lines}", token);
 
-    public async Task<string> MetricsAsync(V1Pod pod, CancellationToken token)
+    /// <summary>The ColoNodes name the operator's namespace. A tenant's pod with the same labels must not count.</summary>
+    /// <param name="components">Separated by commas.</param>
+    /// <param name="node">Null: all nodes.</param>
+    public async Task<V1Pod[]> ListAsync(string components, string? node, CancellationToken token)
+    {
+        ColoNode[] nodes = await InstalledObjects.ListAsync(cluster, NodeClient.Type, new(), token);
+        ListOptions own = new()
+        {
+            Namespace = nodes.FirstOrDefault()?.Metadata.Namespace
+                ?? throw new NotCheckedException("No operator has published the nodes.", NotCheckedException.NeedsRepair),
+            LabelSelector = $"{Workloads.ComponentLabel} in ({components})",
+            FieldSelector = node is null ? null : $"spec.nodeName={node}",
+        };
+        return await InstalledObjects.ListAsync(cluster, ResourceTypes.Pods, own, token);
+    }
+
+    public Task<string> MetricsAsync(V1Pod pod, CancellationToken token) => FromMetricsPortAsync(pod, "metrics", token);
+
+    public async Task<string> FromMetricsPortAsync(V1Pod pod, string path, CancellationToken token)
     {
         string? port = pod.Spec.Flag("--metrics-listen").LastOrDefault()?.Split(':')[^1];
         try
         {
-            return await GetAsync($"{PathOf(pod)}:{port}/proxy/metrics", token);
+            return await GetAsync($"{PathOf(pod)}:{port}/proxy/{path}", token);
         }
         catch (ApiException e) when (e.IsTransient)
         {

@@ -49,10 +49,34 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
     public async Task<LossSummary> WithoutAsync(string node, CancellationToken token) =>
         (await ClusterForecast.ReadAsync(cluster, await new NodeClient(cluster).ListAsync(null, token), token)).Without(node);
 
-    public async Task<string> ReadUsageAsync(string plural, ObjectMetadata subject, string node, CancellationToken token) =>
-        await ClusterSessions.CallAsync(cluster, () => ApiText.GetAsync(
-            cluster.Client, VmAccessApi.PathOf(subject.Namespace, plural, subject.Name, VmAccessApi.Usage), cluster.Timeout,
-            PodAccess.MaxBytes, token));
+    public async Task<string> ReadUsageAsync(string plural, ObjectMetadata subject, string node, CancellationToken token)
+    {
+        string path = VmAccessApi.PathOf(subject.Namespace, plural, subject.Name, VmAccessApi.Usage);
+        try
+        {
+            return await ClusterSessions.CallAsync(
+                cluster, () => ApiText.GetAsync(cluster.Client, path, cluster.Timeout, PodAccess.MaxBytes, token));
+        }
+        catch (CommandException e) when (e.Code == ExitCode.NotRunning && plural == ReplicatedVolume.Plural)
+        {
+            // By default, a cluster without VMs does not serve that API. An administrator can still ask the agent.
+            if ((await Reading.OfAsync(() => AskAgentAsync(subject, node, token), token)).OrNull is { } usage)
+            {
+                return usage;
+            }
+
+            throw;
+        }
+    }
+
+    private async Task<string> AskAgentAsync(ObjectMetadata volume, string node, CancellationToken token)
+    {
+        PodAccess pods = new(cluster);
+        return (await pods.ListAsync("agent", node, token), await volumes.FindAsync(volume.Namespace, volume.Name, token))
+            is ([var agent, ..], { DataUid: var uid })
+            ? await pods.FromMetricsPortAsync(agent, $"usage?volume={new VolumeId(volume.Namespace, volume.Name, uid)}", token)
+            : "{}";
+    }
 
     /// <summary>The snapshots of claims are in the operator's namespace.</summary>
     private async Task<Safety> SafetyOfAsync(VolumeQuery query, IReadOnlyList<ListedVolume> shown, CancellationToken token)

@@ -33,7 +33,10 @@ internal sealed class ViewBuilder(Mode mode, IEnumerable<ProtectedVirtualMachine
             : isDown || phase is not (VolumePhase.Protected or VolumePhase.SingleCopy or VolumePhase.Degraded or VolumePhase.Syncing)
                 ? "the volume is not served"
             : null;
-        string? pinned = vm is not null ? "a disk follows its VM" : phase != VolumePhase.Protected ? "no secondary is in sync" : null;
+        string? pinned = vm is not null ? "a disk follows its VM"
+            : phase == VolumePhase.FailingOver ? "its primary is changing"
+            : phase != VolumePhase.Protected ? "no secondary is in sync"
+            : null;
 
         // With --to, a second click does not switch back.
         string[] targets =

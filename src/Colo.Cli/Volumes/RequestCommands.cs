@@ -65,7 +65,7 @@ internal static class RequestCommands
     public static Command Resync(Mode mode)
     {
         Option<string> node = new("--node") { Description = "The node that gets a new copy", HelpName = "NODE", Required = true };
-        Command command = new("resync", "Fully resync a replica. The volume lacks that copy meanwhile") { node };
+        Command command = new("resync", "Fully resync a copy. The volume lacks it meanwhile") { node };
         return Complete(mode, command, (target, token) => target.RunAsync(VolumeRequest.Resync(target.Parsed.GetValue(node)!), token));
     }
 

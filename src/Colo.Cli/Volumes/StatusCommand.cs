@@ -22,7 +22,7 @@ internal sealed class StatusCommand(IInstallation installation, VolumeSelection 
     {
         Argument<string?> volume = mode.Volume(ifOmitted: "all volumes");
         Option<bool> watch = new("--watch", "-w") { Description = "Show it again whenever it changes, until Ctrl-C" };
-        Command command = new("status", "Show the volumes: phase, replicas, checkpoint, buffer, errors, resync, endpoints, events")
+        Command command = new("status", "Show the volumes: phase, copies, checkpoint, buffer, errors, resync, endpoints, events")
         {
             volume, Documents.Format, watch, ClusterOptions.AllNamespaces,
         };

@@ -29,8 +29,8 @@ test("good backup", async () => {
     await headline(home, "Everything is safe");
     await act(page, "Grow", { "New size": "300Mi" });
     await page.getByText(/300.MiB volume/).waitFor();
-    await act(page, "Switch over");
     await Promise.all([shoot(home, "cluster-safe"), shoot(page, "cluster-claim")]);
+    await act(page, "Switch over");
 });
 
 test("restore", async () => {
@@ -46,7 +46,7 @@ test("failed backup", async () => {
     await page.getByText(/in offsite fails \(Store/).waitFor();
 
     await headline(page, "Backups need attention");
-    assert.match(await doctor(), /in offsite\s+fails/);
+    assert.match(await doctor(), /offsite\s+fails/);
     await shoot(page, "cluster-failed");
 });
 
@@ -78,10 +78,11 @@ test("tenant", async () => {
     await page.getByRole("button", { name: "Open the console" }).click();
     await ask(page, "N=6; echo through $((N * 7))", "through 42");
     await graphRises(page, "Busy processors", "busy");
+    await shoot(page, "cluster-vm");
+    await (await site.open(`/volumes/default/${name}-data`)).getByRole("figure", { name: "Mean latency" }).waitFor();
     await act(page, "Migrate");
     await page.locator(".guest").click();
     await ask(page, "echo kept $((N * 8))", "kept 48");
-    await shoot(page, "cluster-vm");
     await act(page, "Stop");
     await headline(page, `${name} Stopped`);
 });

@@ -12,8 +12,11 @@ public sealed class PageTests(KubeCluster cluster) : Scenario(cluster)
     public async Task Page_shows_a_claim_with_a_good_a_failed_and_a_damaged_backup()
     {
         BackupTarget target = Own(new BackupTarget());
-        Claim restored = Own(new Claim(Cluster, "restored"));
         await target.StartAsync();
+
+        // As without VMs, the graphs must come from the agent's pod.
+        await KubeCluster.RunAsync(
+            "helm", "upgrade", ClusterSettings.Release, ClusterSettings.Chart, "--reuse-values", "--set", "vm.accessApi=false");
         await target.RunAsync("set-up-a-backup-target.md", "Choose a password");
         await target.AddAsync(Cluster);
         Claim claim = await ClaimAsync("while sleep 0.1; do date >/data/now; sync /data/now; done");
@@ -21,9 +24,11 @@ public sealed class PageTests(KubeCluster cluster) : Scenario(cluster)
 
         await BrowseAsync("good backup", claim.Name);
         await BrowseAsync("restore", claim.Name);
+        Claim restored = Own(new Claim(Cluster, "restored"));
         await restored.RunAsync("exec sleep infinity");
         await restored.NodeAsync();
         await Cluster.Kubectl.OutputAsync("exec", restored.Pod, "--", "test", "-e", "/data/now");
+        await restored.ScaleAsync(0);
 
         await target.HangDuringAsync(async () =>
         {
