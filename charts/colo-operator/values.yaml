@@ -94,7 +94,7 @@ agent:
   guestSocket:
     group: null                   # a group ID, whose members on a node can open the disks there. null: only root
     mode: "0660"                  # permission bits, in octal
-    # false: a guest can open a disk on the nodes of its replicas.
+    # false: a guest can open a disk on the nodes of its copies.
     # true: on any node. Every agent, and the sockets' group on every node, can then read and write each volume that no pod uses.
     anyNode: false
   # The servers from which an agent may fill a volume (docs/filling.md). Tenants choose the address, and the agent is in the host network.
@@ -115,15 +115,15 @@ agent:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
   nodeSelector: {kubernetes.io/os: linux}  # the nodes on which the pods may run
-  # The agent tolerates all taints, because a cordoned, drained or tainted node still holds replicas.
+  # The agent tolerates all taints, because a cordoned, drained or tainted node still holds copies.
   tolerations:
     - operator: Exists
   affinity: {}                    # affinity of the pods
   updateStrategy:
     type: RollingUpdate           # with OnDelete, an agent is upgraded when you delete its pod
-    maxUnavailable: 1             # a higher number could stop all replicas of a volume
+    maxUnavailable: 1             # a higher number could stop all copies of a volume
   minReadySeconds: 5              # how long a new agent must be ready before an upgrade continues
-  terminationGracePeriodSeconds: 40  # time for an agent to flush and close its replicas
+  terminationGracePeriodSeconds: 40  # time for an agent to flush and close its copies
   podLabels: {}                   # more labels for the pods
   podAnnotations: {}              # more annotations for the pods
   # The agent runs as root (it owns the disks in the pools). It is privileged if csi.enabled.
@@ -190,7 +190,7 @@ vm:
   # Such as [{bridge: br0, namespaces: [shop], vlans: "10,20-29"}]. "*" is every namespace. Without vlans: cards without a vlan or trunk.
   bridgeGrants: []                # which namespaces may use which bridge and VLANs (docs/vms/networks.md)
   serviceSubnets: []              # the IPv4 subnets of those bridges and of Multus. Only guests in them can be the endpoint of a Service
-  accessApi: auto                 # auto | true | false. The API for console, vnc, ssh, upload and snapshot export (docs/vms/access.md). auto: if vm.enabled and rbac.create
+  accessApi: auto                 # auto | true | false. The API for console, vnc, ssh, upload, snapshot export and graphs (docs/vms/access.md). auto: if vm.enabled and rbac.create
   # The resource of a device plugin, such as devices.kubevirt.io/kvm.
   kvmResource: ""                 # empty: QEMU starts in a privileged container, unless the accelerator is tcg
   # The resource of a device plugin, such as devices.kubevirt.io/tun.
@@ -229,7 +229,7 @@ tls:
   agentHostPath: ""
   # An issuer of cert-manager: {name: ..., kind: ClusterIssuer, group: cert-manager.io}.
   # Use an issuer whose whole chain signs only for this installation, because agents accept every certificate under the root. One with the
-  # DNS name colo-operator controls every agent. One with colo-agent can read and write replicas.
+  # DNS name colo-operator controls every agent. One with colo-agent can read and write copies.
   issuerRef: {}
   duration: 2160h                 # certManager: how long a certificate is valid
   renewBefore: 720h               # certManager: how long before its end a certificate is renewed

@@ -19,7 +19,7 @@ namespace Colo.Contracts;
 [JsonConverter(typeof(StoredSettingsConverter))]
 public sealed record ReplicaSettings
 {
-    /// <summary>The settings must fit into the slot of the replica's state file. They take about 300 bytes.</summary>
+    /// <summary>The settings must fit into the slot of the copy's state file. They take about 300 bytes.</summary>
     private const int MaxJsonBytes = 2048;
 
     /// <summary>The state file nests the settings, and must stay within the depth that its reader allows.</summary>
@@ -154,7 +154,7 @@ public sealed record ReplicaSettings
     }
 }
 
-/// <summary>Stores settings as received. A replica must open even if another version stored a value that this one rejects.</summary>
+/// <summary>Stores settings as received. A copy must open even if another version stored a value that this one rejects.</summary>
 public sealed class StoredSettingsConverter : JsonConverter<ReplicaSettings>
 {
     public override ReplicaSettings Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>

@@ -22,12 +22,12 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>How your own VM management uses the disk. A ProtectedVirtualMachine needs HighAvailability.</summary>
     public VolumeMode Mode { get; init; } = VolumeMode.HighAvailability;
 
-    /// <summary>Name of the storage pool that holds the replica on each node.</summary>
+    /// <summary>Name of the storage pool that holds the copy on each node.</summary>
     [Immutable]
     [Text(63, Pattern = VolumeRules.NamePattern, Allowed = VolumeRules.NameAllowed)]
     public string StoragePool { get; init; } = "default";
 
-    /// <summary>Selects the nodes for the replicas.</summary>
+    /// <summary>Selects the nodes for the copies.</summary>
     public PlacementSpec Placement { get; init; } = new();
 
     /// <summary>
@@ -48,13 +48,13 @@ public sealed record ReplicatedVolumeSpec
     /// <summary>A resync copies the blocks that the secondary lacks from the primary.</summary>
     public ResyncSpec Resync { get; init; } = new();
 
-    /// <summary>A verify compares the two replicas while the guest runs. It repairs damage, and saves blocks that differ.</summary>
+    /// <summary>A verify compares the two copies while the guest runs. It repairs damage, and saves blocks that differ.</summary>
     public VerifySpec Verify { get; init; } = new();
 
     /// <summary>Limits for the volume's snapshots. Beyond them, new snapshots wait.</summary>
     public SnapshotLimits Snapshots { get; init; } = new();
 
-    /// <summary>Initial content of a new volume. The volume is not Ready until all replicas hold it.</summary>
+    /// <summary>Initial content of a new volume. The volume is not Ready until all copies hold it.</summary>
     public SourceSpec Source { get; init; } = new();
 
     /// <summary>
@@ -110,7 +110,7 @@ public sealed record PlacementSpec
 
     /// <summary>
     /// The node for a new secondary. If it is empty, the operator chooses a node. If no node has this name, the volume is not placed.
-    /// A change does not move a replica.
+    /// A change does not move a copy.
     /// </summary>
     [Text(253, Pattern = NodePattern, Allowed = "a node name or empty")]
     public string SecondaryNode { get; init; } = "";
@@ -178,8 +178,8 @@ public sealed record FailoverSpec
     public Duration HeartbeatTimeout { get; init; } = Duration.FromSeconds(3);
 
     /// <summary>
-    /// Time for which the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns
-    /// earlier, only changed blocks are copied. A replica stays on a node that answers while an NBD guest needs it there.
+    /// Time for which the secondary's node may be unreachable before the operator rebuilds the copy on another node. If the node returns
+    /// earlier, only changed blocks are copied. A copy stays on a node that answers while an NBD guest needs it there.
     /// A fill or revert waits at most 30 seconds.
     /// </summary>
     [Bounds(Min = "30s", Zero = "never")] // A restart of an agent must not cause a full copy.
@@ -208,7 +208,7 @@ public sealed record VerifySpec
     [Bounds(Min = "1m", Zero = "only on request")]
     public Duration Interval { get; init; } = new(TimeSpan.FromDays(7));
 
-    /// <summary>Maximum rate at which a verify reads each replica. Holes do not count. A change applies at once.</summary>
+    /// <summary>Maximum rate at which a verify reads each copy. Holes do not count. A change applies at once.</summary>
     [Bounds(Min = "0", Zero = "no limit")]
     public long MaxBytesPerSecond { get; init; } = 64 << 20;
 }

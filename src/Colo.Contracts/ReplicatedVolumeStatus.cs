@@ -18,7 +18,7 @@ public sealed record ReplicatedVolumeStatus
     /// </summary>
     public string? AdoptedUid { get; init; }
 
-    /// <summary>The term increases with every change of the primary. Replicas reject writes of an older term.</summary>
+    /// <summary>The term increases with every change of the primary. Copies reject writes of an older term.</summary>
     public long Term { get; init; }
 
     /// <summary>The node of the primary. Only this node may acknowledge writes in this term.</summary>
@@ -64,14 +64,14 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>The last term that may have begun without some acknowledged writes. Guests of earlier terms get I/O errors.</summary>
     public long? RecordRollbackTerm { get; init; }
 
-    /// <summary>Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.</summary>
+    /// <summary>Random ID of the record. It never changes. Each copy stores it and rejects calls for another record.</summary>
     public string? RecordId { get; init; }
 
     /// <summary>True once a guest may have written to the volume. From then on its primary never starts with an empty disk.</summary>
     public bool? Initialized { get; init; }
 
     /// <summary>
-    /// Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
+    /// Generation ID of the data when the copies were last in sync. A copy that never had it is outdated and does not serve.
     /// </summary>
     public string? RecordContent { get; init; }
 
@@ -81,13 +81,13 @@ public sealed record ReplicatedVolumeStatus
     /// <summary>The nodes that may use the volume as a block device. Absent if there are none.</summary>
     public IReadOnlyList<VolumeConsumer>? Consumers { get; init; }
 
-    /// <summary>Target of the latest growth, if there was one. A smaller replica grows to this size before it takes over.</summary>
+    /// <summary>Target of the latest growth, if there was one. A smaller copy grows to this size before it takes over.</summary>
     public long? MinSizeBytes { get; init; }
 
     /// <summary>Actual size of the disk. It is below spec.size until a growth is done. Absent until the disk is created.</summary>
     public ByteQuantity? Size { get; init; }
 
-    /// <summary>One entry for each node that holds a replica, including former replicas that are not deleted yet.</summary>
+    /// <summary>One entry for each node that holds a copy, including former copies that are not deleted yet.</summary>
     public IReadOnlyList<ReplicaStatus> Replicas { get; init; } = [];
 
     /// <summary>The rule that keeps a failover waiting. Absent if none does.</summary>
@@ -177,31 +177,31 @@ public sealed record ReplicaStatus
     /// <summary>IP address at which the operator calls the node's agent.</summary>
     public string? PodIP { get; init; }
 
-    /// <summary>Role of the replica.</summary>
+    /// <summary>Role of the copy.</summary>
     public Role Role { get; init; }
 
     /// <summary>The state that the agent reports, or Unreachable.</summary>
     public string State { get; init; } = "";
 
-    /// <summary>True if the agent is reachable and its storage works. An online replica may still be out of sync.</summary>
+    /// <summary>True if the agent is reachable and its storage works. An online copy may still be out of sync.</summary>
     public bool Online { get; init; }
 
-    /// <summary>True if the replica holds every acknowledged write.</summary>
+    /// <summary>True if the copy holds every acknowledged write.</summary>
     public bool InSync { get; init; }
 
-    /// <summary>The highest term this replica has seen.</summary>
+    /// <summary>The highest term this copy has seen.</summary>
     public long Term { get; init; }
 
-    /// <summary>Generation ID of the replica. It changes when the replica is rebuilt.</summary>
+    /// <summary>Generation ID of the copy. It changes when the copy is rebuilt.</summary>
     public string? GenerationID { get; init; }
 
     /// <summary>Time of the last report from the agent.</summary>
     public DateTimeOffset? LastSeen { get; init; }
 
-    /// <summary>Description of the replica's fault.</summary>
+    /// <summary>Description of the copy's fault.</summary>
     public string? Error { get; init; }
 
-    /// <summary>Coverage and findings of the checksums of its blocks. While the replica is unavailable, this is its last report.</summary>
+    /// <summary>Coverage and findings of the checksums of its blocks. While the copy is unavailable, this is its last report.</summary>
     public ChecksumStatus? Checksums { get; init; }
 }
 
@@ -216,7 +216,7 @@ public sealed record WaitingConsumer
 
 public sealed record VolumeEndpoint
 {
-    /// <summary>Path of the unix socket, on the nodes of both replicas.</summary>
+    /// <summary>Path of the unix socket, on the nodes of both copies.</summary>
     public string? Unix { get; init; }
 
     /// <summary>URI for NBD clients over TCP. With the chart it names a Service, and does not change.</summary>

@@ -18,9 +18,9 @@ public sealed class AgentMetrics(IReplicaRegistry volumes, MetricFactory make)
 
     private readonly GaugeTable<VolumeStatus> gauges = new(make);
     private readonly Gauge covered =
-        make.CreateGauge("colo_checksum_coverage_ratio", "share of the replica's disk in which damage is detected", Labels);
+        make.CreateGauge("colo_checksum_coverage_ratio", "share of the copy's disk in which damage is detected", Labels);
     private readonly Gauge damaged =
-        make.CreateGauge("colo_damaged_bytes", "bytes of the replica that are damaged and not repaired yet", Labels);
+        make.CreateGauge("colo_damaged_bytes", "bytes of the copy that are damaged and not repaired yet", Labels);
     private readonly Counter requests = make.CreateCounter("colo_io_requests_total", "requests of the guest", OpLabels);
     private readonly Counter bytes = make.CreateCounter("colo_io_bytes_total", "bytes that the guest's requests covered", OpLabels);
     private readonly Counter ioErrors =
@@ -46,7 +46,7 @@ public sealed class AgentMetrics(IReplicaRegistry volumes, MetricFactory make)
             "colo_volume_in_sync", "1 if the secondary holds every acknowledged write", Labels,
             s => s.SecondaryState == SecondaryState.InSync ? 1 : 0);
         gauges.CreateGauge("colo_volume_connected", "1 if primary and secondary are connected", Labels, s => s.Connected ? 1 : 0);
-        gauges.CreateGauge("colo_volume_primary", "1 if this node's replica is the primary", Labels, s => s.Role == Role.Primary ? 1 : 0);
+        gauges.CreateGauge("colo_volume_primary", "1 if this node's copy is the primary", Labels, s => s.Role == Role.Primary ? 1 : 0);
         gauges.CreateGauge("colo_volume_term", "current term of the replica", Labels, s => s.Term);
         gauges.CreateGauge("colo_volume_suspended", "1 while acknowledgements of writes are held", Labels, s => s.Suspended ? 1 : 0);
         gauges.CreateGauge(

@@ -76,7 +76,7 @@ public sealed partial class AgentOptions : IProgramOptions
 
     [Option(
         "replicas|all",
-        "the nodes on which a guest can open a volume: those with one of its replicas, or all. "
+        "the nodes on which a guest can open a volume: those with one of its copies, or all. "
             + "all: any agent can read and write every volume that no pod uses. All agents need the same value")]
     public string GuestNodes { get; init; } = "replicas";
 
@@ -86,7 +86,7 @@ public sealed partial class AgentOptions : IProgramOptions
     [Option("OCTAL", "file mode of the guests' sockets. Write access to a socket allows reading and writing its disk")]
     public string GuestSocketMode { get; init; } = "0660";
 
-    [Option("IP:PORT", "address to listen on for /metrics, /healthz and /readyz (plain HTTP)")]
+    [Option("IP:PORT", "address to listen on for /metrics, /usage, /healthz and /readyz (plain HTTP)")]
     public string MetricsListen { get; init; } = "127.0.0.1:9543";
 
     [Option("DIR", "directory of the volume records, which name each volume's primary. Only for use without Kubernetes")]
@@ -161,7 +161,7 @@ public sealed class AgentTlsOptions : TlsOptions
 /// <summary>The defaults suit a node with tens of volumes.</summary>
 public sealed class LimitOptions
 {
-    [Option("N", "maximum number of replicas on this node", Least = "1", Most = "4096")]
+    [Option("N", "maximum number of copies on this node", Least = "1", Most = "4096")]
     public int MaxVolumes { get; init; } = 256;
 
     [Option("N", "maximum number of clients that watch the status at the same time", Least = "1", Most = "1024")]
@@ -176,7 +176,7 @@ public sealed class LimitOptions
     [Option("TIME", "how long a health probe may take before the pool counts as unhealthy", Least = "1s", Most = "10m")]
     public TimeSpan ProbeTimeout { get; init; } = TimeSpan.FromSeconds(5);
 
-    [Option("TIME", "pause between the checks of the replicas. Each check rewrites the files of ten", Least = "100ms", Most = "1h")]
+    [Option("TIME", "pause between the checks of the copies. Each check rewrites the files of ten", Least = "100ms", Most = "1h")]
     public TimeSpan SelfCheckInterval { get; init; } = TimeSpan.FromSeconds(10);
 
     [Option("TIME", "pause before retrying an unreachable secondary or volume record", Least = "10ms", Most = "1m")]
@@ -187,7 +187,7 @@ public sealed class LimitOptions
 
     [Option(
         "TIME",
-        "how long a replica that may have lost writes in a power failure waits for the other replica to take over",
+        "how long a copy that may have lost writes in a power failure waits for the other copy to take over",
         Least = "0s",
         Most = "1h")]
     public TimeSpan TakeoverTimeout { get; init; } = TimeSpan.FromSeconds(30);

@@ -25,7 +25,7 @@ public sealed record SettledRequest(RequestVerb Verb, bool Done, string Message)
 public sealed record VolumeEvent(string Reason, string Message, bool IsWarning = false)
 {
     /// <summary>
-    /// Warning on a volume. A replica that may have data that the volume lacks was set aside on its node instead of being deleted.
+    /// Warning on a volume. A copy that may have data that the volume lacks was set aside on its node instead of being deleted.
     /// </summary>
     public const string ReplicaSetAside = "ReplicaSetAside";
 
@@ -80,7 +80,7 @@ public sealed record VolumeOutcome(
     IReadOnlyList<SettledRequest> Settled,
     bool Worked, TimeSpan RequeueAfter)
 {
-    /// <summary>Nodes that confirmed in this reconcile that they no longer hold a replica.</summary>
+    /// <summary>Nodes that confirmed in this reconcile that they no longer hold a copy.</summary>
     public IReadOnlyList<string> Deleted { get; init; } = [];
 
     /// <summary>The change of <see cref="VolumePlan.Consumers"/> was written. No other action ran.</summary>

@@ -10,10 +10,10 @@ public enum VolumeState
     /// <summary>Too few nodes fit the volume. The message says why.</summary>
     Unplaced,
 
-    /// <summary>The record in the status is missing, outdated or edited. The operator recovers it from the replicas.</summary>
+    /// <summary>The record in the status is missing, outdated or edited. The operator recovers it from the copies.</summary>
     RecordLost,
 
-    /// <summary>The replicas are being deleted.</summary>
+    /// <summary>The copies are being deleted.</summary>
     Deleting,
 
     /// <summary>The primary and the secondary swap their roles as planned.</summary>
@@ -31,7 +31,7 @@ public enum VolumeState
     /// <summary>The new primary is recorded, and does not serve yet.</summary>
     Promoting,
 
-    /// <summary>The primary has not opened its replica under this term.</summary>
+    /// <summary>The primary has not opened its copy under this term.</summary>
     PrimaryUnprepared,
 
     /// <summary>The primary waits for access to the record.</summary>
@@ -52,7 +52,7 @@ public enum VolumeState
     /// <summary>The secondary is silent, its pool fails, or there is none.</summary>
     SecondaryLost,
 
-    /// <summary>The secondary is faulted, or has not opened its replica under this term.</summary>
+    /// <summary>The secondary is faulted, or has not opened its copy under this term.</summary>
     SecondaryUnprepared,
 
     /// <summary>The secondary is open, but has not started.</summary>
@@ -61,7 +61,7 @@ public enum VolumeState
     /// <summary>A new primary writes its checkpoint buffer to its disk.</summary>
     Committing,
 
-    /// <summary>Both replicas are open, but the primary has not attached the secondary.</summary>
+    /// <summary>Both copies are open, but the primary has not attached the secondary.</summary>
     Unattached,
 
     /// <summary>The primary copies the blocks that the secondary lacks.</summary>

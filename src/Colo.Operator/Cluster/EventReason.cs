@@ -14,7 +14,7 @@ public static class EventReason
     /// <summary>Normal on a volume. The disk has reached a larger size.</summary>
     public const string Grown = "Grown";
 
-    /// <summary>Normal on a volume. All replicas hold the content of <c>spec.source</c>.</summary>
+    /// <summary>Normal on a volume. All copies hold the content of <c>spec.source</c>.</summary>
     public const string Filled = "Filled";
 
     /// <summary>Warning on a volume. The content of <c>spec.source</c> could not be copied. The message names the cause.</summary>
@@ -64,7 +64,7 @@ public static class EventReason
     /// </summary>
     public const string UnflushedWritesLost = "UnflushedWritesLost";
 
-    /// <summary>Warning on a volume. A node has returned with an outdated replica, which is not served.</summary>
+    /// <summary>Warning on a volume. A node has returned with an outdated copy, which is not served.</summary>
     public const string StaleReplicaRefused = "StaleReplicaRefused";
 
     /// <summary>

@@ -9,7 +9,7 @@ namespace Colo.Operator.Cluster;
 public sealed class NodeInventory(ClusterWatch cluster, TimeProvider time)
 {
     /// <summary>
-    /// Label on a Node. Set it to <c>true</c> to exclude the node from holding replicas, as <c>kubectl colo evacuate</c> does.
+    /// Label on a Node. Set it to <c>true</c> to exclude the node from holding copies, as <c>kubectl colo evacuate</c> does.
     /// </summary>
     public const string ExcludedLabel = "colo.dev/excluded";
 

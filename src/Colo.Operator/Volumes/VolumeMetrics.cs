@@ -30,7 +30,7 @@ internal sealed class VolumeMetrics
         info = metrics.Gauge(
             "colo_volume_info", "always 1. The label claim is NAMESPACE/NAME, or empty for a volume without a claim",
             "claim", "primary", "secondary");
-        replicas = metrics.Gauge("colo_replica_reachable", "1 if the operator reaches the agent of the replica", "node", "pool", "role");
+        replicas = metrics.Gauge("colo_replica_reachable", "1 if the operator reaches the agent of the copy", "node", "pool", "role");
         wantedCopies = metrics.Gauge("colo_volume_spec_replicas", "number of copies that the volume should have");
         copiesInSync = metrics.Gauge("colo_volume_copies_in_sync", "number of copies that have every write, including the primary");
         unreadable = metrics.Gauge("colo_volume_unreadable", "1 if damaged blocks have no good copy, so reads fail");

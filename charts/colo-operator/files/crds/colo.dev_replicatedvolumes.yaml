@@ -125,13 +125,13 @@ spec:
                 - Colo
                 default: HighAvailability
               storagePool:
-                description: Name of the storage pool that holds the replica on each node. This field must be 1 to 63 lower-case letters, digits or '-'. It cannot be changed.
+                description: Name of the storage pool that holds the copy on each node. This field must be 1 to 63 lower-case letters, digits or '-'. It cannot be changed.
                 type: string
                 maxLength: 63
                 pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
                 default: default
               placement:
-                description: Selects the nodes for the replicas.
+                description: Selects the nodes for the copies.
                 type: object
                 properties:
                   topologyKey:
@@ -155,7 +155,7 @@ spec:
                     pattern: "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
                     default: ""
                   secondaryNode:
-                    description: The node for a new secondary. If it is empty, the operator chooses a node. If no node has this name, the volume is not placed. A change does not move a replica. This field must be a node name or empty. It must differ from placement.primaryNode.
+                    description: The node for a new secondary. If it is empty, the operator chooses a node. If no node has this name, the volume is not placed. A change does not move a copy. This field must be a node name or empty. It must differ from placement.primaryNode.
                     type: string
                     maxLength: 253
                     pattern: "^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$"
@@ -232,7 +232,7 @@ spec:
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "3s"
                   replaceAfter:
-                    description: Time for which the secondary's node may be unreachable before the operator rebuilds the replica on another node. If the node returns earlier, only changed blocks are copied. A replica stays on a node that answers while an NBD guest needs it there. A fill or revert waits at most 30 seconds. This field must be 0 (never) or at least 30s.
+                    description: Time for which the secondary's node may be unreachable before the operator rebuilds the copy on another node. If the node returns earlier, only changed blocks are copied. A copy stays on a node that answers while an NBD guest needs it there. A fill or revert waits at most 30 seconds. This field must be 0 (never) or at least 30s.
                     type: string
                     maxLength: 64
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
@@ -273,7 +273,7 @@ spec:
                     default: 0
                 default: {}
               verify:
-                description: A verify compares the two replicas while the guest runs. It repairs damage, and saves blocks that differ.
+                description: A verify compares the two copies while the guest runs. It repairs damage, and saves blocks that differ.
                 type: object
                 properties:
                   interval:
@@ -283,7 +283,7 @@ spec:
                     pattern: "^(0|([0-9]{1,5}(\\.[0-9]{1,6})?h|[0-9]{1,7}(\\.[0-9]{1,6})?m|[0-9]{1,9}(\\.[0-9]{1,6})?s|[0-9]{1,12}(\\.[0-9]{1,6})?ms){1,4})$"
                     default: "168h"
                   maxBytesPerSecond:
-                    description: Maximum rate at which a verify reads each replica. Holes do not count. A change applies at once. This field must be 0 (no limit) or more.
+                    description: Maximum rate at which a verify reads each copy. Holes do not count. A change applies at once. This field must be 0 (no limit) or more.
                     type: integer
                     format: int64
                     minimum: 0
@@ -312,7 +312,7 @@ spec:
                     pattern: "^([0-9]{1,18}|[0-9]{1,15}(\\.[0-9]{1,9})?(Ki|k)|[0-9]{1,12}(\\.[0-9]{1,9})?(Mi|M)|[0-9]{1,9}(\\.[0-9]{1,9})?(Gi|G)|[0-9]{1,6}(\\.[0-9]{1,9})?(Ti|T)|[0-9]{1,3}(\\.[0-9]{1,9})?(Pi|P))$"
                 default: {}
               source:
-                description: Initial content of a new volume. The volume is not Ready until all replicas hold it. This field must have at most one of url, nbd, volume and pvc. It cannot be changed after the volume was filled or has started empty.
+                description: Initial content of a new volume. The volume is not Ready until all copies hold it. This field must have at most one of url, nbd, volume and pvc. It cannot be changed after the volume was filled or has started empty.
                 type: object
                 properties:
                   url:
@@ -443,7 +443,7 @@ spec:
                 description: UID of the former object whose copies this volume has adopted. It replaces metadata.uid in the names of directories, sockets and exports. Absent unless the object was restored.
                 type: string
               term:
-                description: The term increases with every change of the primary. Replicas reject writes of an older term.
+                description: The term increases with every change of the primary. Copies reject writes of an older term.
                 type: integer
                 format: int64
               currentPrimary:
@@ -505,13 +505,13 @@ spec:
                 type: integer
                 format: int64
               recordId:
-                description: Random ID of the record. It never changes. Each replica stores it and rejects calls for another record.
+                description: Random ID of the record. It never changes. Each copy stores it and rejects calls for another record.
                 type: string
               initialized:
                 description: True once a guest may have written to the volume. From then on its primary never starts with an empty disk.
                 type: boolean
               recordContent:
-                description: Generation ID of the data when the replicas were last in sync. A replica that never had it is outdated and does not serve.
+                description: Generation ID of the data when the copies were last in sync. A copy that never had it is outdated and does not serve.
                 type: string
               recordFill:
                 description: State of the copy from spec.source. Absent if the volume started empty.
@@ -568,7 +568,7 @@ spec:
                       - Shared
                 x-kubernetes-list-type: atomic
               minSizeBytes:
-                description: Target of the latest growth, if there was one. A smaller replica grows to this size before it takes over.
+                description: Target of the latest growth, if there was one. A smaller copy grows to this size before it takes over.
                 type: integer
                 format: int64
               size:
@@ -579,7 +579,7 @@ spec:
                 x-kubernetes-int-or-string: true
                 maxLength: 32
               replicas:
-                description: One entry for each node that holds a replica, including former replicas that are not deleted yet.
+                description: One entry for each node that holds a copy, including former copies that are not deleted yet.
                 type: array
                 items:
                   type: object
@@ -593,7 +593,7 @@ spec:
                       description: IP address at which the operator calls the node's agent.
                       type: string
                     role:
-                      description: Role of the replica.
+                      description: Role of the copy.
                       type: string
                       enum:
                       - None
@@ -603,27 +603,27 @@ spec:
                       description: The state that the agent reports, or Unreachable.
                       type: string
                     online:
-                      description: True if the agent is reachable and its storage works. An online replica may still be out of sync.
+                      description: True if the agent is reachable and its storage works. An online copy may still be out of sync.
                       type: boolean
                     inSync:
-                      description: True if the replica holds every acknowledged write.
+                      description: True if the copy holds every acknowledged write.
                       type: boolean
                     term:
-                      description: The highest term this replica has seen.
+                      description: The highest term this copy has seen.
                       type: integer
                       format: int64
                     generationID:
-                      description: Generation ID of the replica. It changes when the replica is rebuilt.
+                      description: Generation ID of the copy. It changes when the copy is rebuilt.
                       type: string
                     lastSeen:
                       description: Time of the last report from the agent.
                       type: string
                       format: date-time
                     error:
-                      description: Description of the replica's fault.
+                      description: Description of the copy's fault.
                       type: string
                     checksums:
-                      description: Coverage and findings of the checksums of its blocks. While the replica is unavailable, this is its last report.
+                      description: Coverage and findings of the checksums of its blocks. While the copy is unavailable, this is its last report.
                       type: object
                       properties:
                         coveredPercent:
@@ -687,7 +687,7 @@ spec:
                 type: object
                 properties:
                   unix:
-                    description: Path of the unix socket, on the nodes of both replicas.
+                    description: Path of the unix socket, on the nodes of both copies.
                     type: string
                   tcp:
                     description: URI for NBD clients over TCP. With the chart it names a Service, and does not change.

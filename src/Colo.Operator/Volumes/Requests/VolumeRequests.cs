@@ -22,7 +22,7 @@ public static class RequestAnnotation
     /// <summary>Older versions took the options from these annotations. A request beside one of them is refused.</summary>
     public static readonly IReadOnlyList<string> FormerFailoverOptions = [FormerDataLoss, FormerRecoveryPoint];
 
-    /// <summary>Request on a volume. The node whose replica gets a full resync.</summary>
+    /// <summary>Request on a volume. The node whose copy gets a full resync.</summary>
     public const string Resync = "colo.dev/resync";
 
     /// <summary>
