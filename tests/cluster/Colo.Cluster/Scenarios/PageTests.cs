@@ -30,6 +30,9 @@ public sealed class PageTests(KubeCluster cluster) : Scenario(cluster)
         await Cluster.Kubectl.OutputAsync("exec", restored.Pod, "--", "test", "-e", "/data/now");
         await restored.ScaleAsync(0);
 
+        // A damaged backup is uploaded again while a node has its snapshot. So the next backup must remove the first from the nodes.
+        string first = (await KubeCluster.RunAsync("kubectl", "get", "rvsnap", "-o", "name")).Trim();
+        await KubeCluster.RunAsync("kubectl", "patch", first, "--type=merge", "-p", "spec: {keepLocal: false}");
         await target.HangDuringAsync(async () =>
         {
             await using RunningTool backup = RunningTool.Start(
@@ -38,6 +41,8 @@ public sealed class PageTests(KubeCluster cluster) : Scenario(cluster)
             await BrowseAsync("failed backup", claim.Name);
         });
 
+        await Poll.UntilAsync("no node has the first snapshot", async () =>
+            await KubeCluster.RunAsync("kubectl", "get", first, "-o", "jsonpath={.status.nodes[*]}") is [_, ..] nodes ? nodes : null);
         await target.DamageAsync();
         await Tool.RunAsync(ClusterSettings.Plugin, "backup", "check", claim.Name, "--kubeconfig", ClusterSettings.Kubeconfig);
         await BrowseAsync("damaged backup", claim.Name);
