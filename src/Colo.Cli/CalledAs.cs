@@ -3,7 +3,10 @@ namespace Colo.Cli;
 /// <summary>One executable serves as coloctl and, through links in PATH, as kubectl-colo and kubectl_complete-colo.</summary>
 internal static class CalledAs
 {
-    private static readonly string Program = FirstArgument();
+    /// <summary>Passes the name on when this program runs itself, because .NET cannot set the argv[0] of a process.</summary>
+    public const string Variable = "COLOCTL_CALLED_AS";
+
+    public static string Program { get; } = Environment.GetEnvironmentVariable(Variable) ?? FirstArgument();
 
     public static bool Plugin => Program == "kubectl-colo";
 

@@ -55,9 +55,9 @@ internal static class ColoctlCommand
             }
 
             ParseResult parsed = root.Parse(args, Syntax);
-            QuotedCommands.Selection = parsed.Errors.Count == 0 && parsed.GetResult(LocalOptions.Dir) is { Implicit: false }
-                ? [$"--dir={parsed.Layout().Root}"]
-                : [];
+            (QuotedCommands.Selection, QuotedCommands.Namespace) = parsed.Errors.Count > 0 ? ([], null)
+                : parsed.GetResult(LocalOptions.Dir) is { Implicit: false } ? ([$"--dir={parsed.Layout().Root}"], null)
+                : (parsed.SameCluster(), parsed.GetValue(ClusterOptions.Namespace));
             return await InvokeAsync(parsed);
         }
         catch (OperationCanceledException)

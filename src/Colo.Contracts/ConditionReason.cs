@@ -18,6 +18,9 @@ public static class ConditionReason
     /// <summary>Superseded is False. The volume belongs to a Standby, which admits no VM or pod until it is promoted.</summary>
     public const string Standby = "Standby";
 
+    /// <summary>BackupsReachable is False. The message names the target and its failure.</summary>
+    public const string TargetFails = "TargetFails";
+
     /// <summary>CopiesDiffered is True. Both versions are saved until a user chooses one.</summary>
     public const string BlocksSaved = "BlocksSaved";
 

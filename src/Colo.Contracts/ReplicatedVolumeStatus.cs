@@ -125,7 +125,7 @@ public sealed record ReplicatedVolumeStatus
 
     /// <summary>
     /// The conditions Ready, Protected, FullyReplicated, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged,
-    /// MountDead, SnapshotsProtected and ControlPlaneSurvives.
+    /// MountDead, SnapshotsProtected, BackupsReachable and ControlPlaneSurvives.
     /// </summary>
     public IReadOnlyList<VolumeCondition> Conditions { get; init; } = [];
 
@@ -426,6 +426,12 @@ public static class ConditionType
     /// In both cases no VM boots and no pod starts with it. Absent until one of them occurs. Only in Kubernetes.
     /// </summary>
     public const string Superseded = "Superseded";
+
+    /// <summary>
+    /// False while a target with backups of the volume cannot be read. The operator tries that every minute. Absent until it has failed
+    /// once. Only in Kubernetes.
+    /// </summary>
+    public const string BackupsReachable = "BackupsReachable";
 
     /// <summary>False if the operator cannot apply a part of the spec, such as an invalid value or a new size.</summary>
     public const string SpecApplied = "SpecApplied";

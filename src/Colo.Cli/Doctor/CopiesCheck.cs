@@ -9,14 +9,21 @@ internal static class CopiesCheck
 {
     public static IEnumerable<Finding> Of(Safety facts)
     {
-        Safety.Volume[] volumes = [.. facts.Volumes.Value.Where(volume => IsInUse(volume.Metadata))];
+        Safety.Volume[] volumes = [.. facts.Volumes.Value.Where(volume => IsInUse(volume.Metadata) || AwaitsDeletion(volume))];
+        IEnumerable<Finding> doomed =
+            from volume in volumes
+            where AwaitsDeletion(volume) && volume.Metadata.Labels?.ContainsKey(ProvisionedVolumes.Label) != true
+            select Finding.Warning(
+                $"The volume {volume.Label} is deleted as soon as nothing uses it: {volume.Status!.Message}",
+                "End that use. To keep the data, fill a new volume from this one.",
+                $"{CalledAs.Command} status -n {volume.Metadata.Namespace} {volume.Metadata.Name}");
         IEnumerable<Finding> faults =
             from volume in volumes
             let status = volume.Status ?? new()
             where MissingCopies.In(status) is not null || status.Phase is not (VolumePhase.Protected or VolumePhase.SingleCopy)
             group (volume, status) by (Severities.IsDown(status), status.Phase) into alike
             select Describe(alike.First().volume, alike.First().status, Checks.Like(alike.Count() - 1));
-        return volumes.Length == 0 ? [] : faults.DefaultIfEmpty(Finding.Ok("each volume has its copies in sync"));
+        return volumes.Length == 0 ? [] : faults.Concat(doomed).DefaultIfEmpty(Finding.Ok("each volume has its copies in sync"));
     }
 
     /// <summary>A VM is Protected only while its other node has room for it.</summary>
@@ -33,6 +40,10 @@ internal static class CopiesCheck
     }
 
     public static bool IsInUse(ObjectMetadata metadata) => metadata.DeletionTimestamp is null && StandbyNotice.Of(metadata) is null;
+
+    /// <summary>It is still served. That is routine for the volume of a deleted claim, which stays for its snapshots.</summary>
+    private static bool AwaitsDeletion(Safety.Volume volume) =>
+        volume is { Metadata.DeletionTimestamp: not null, Status.Phase: not VolumePhase.Deleting };
 
     private static Finding Describe(Safety.Volume volume, ReplicatedVolumeStatus status, string like)
     {
@@ -53,6 +64,6 @@ internal static class CopiesCheck
         (string name, string command) = ($"{vm.Namespace}/{vm.Name}", $"{CalledAs.Command} vm status -n {vm.Namespace} {vm.Name}");
         return Severities.IsDown(status)
             ? Finding.Problem($"The VM {name} is down{like}. {status.Message}", "Follow the runbook ColoVmDown.", command)
-            : Finding.Warning($"The VM {name} is not Protected{like}. {status.Message}", "Follow the runbook ColoVmNotProtected.", command);
+            : Finding.Warning($"The VM {name} needs attention{like}. {status.Message}", "Follow the runbook ColoVmNotProtected.", command);
     }
 }

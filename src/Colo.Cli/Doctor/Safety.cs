@@ -13,7 +13,8 @@ internal sealed record Safety(
     /// <summary>False if the statuses may be outdated.</summary>
     public Func<bool> OperatorRuns { get; init; } = () => true;
 
-    public string HowToBackUp { get; init; } = "Create a SnapshotSchedule with spec.backupTarget.";
+    public string HowToBackUp { get; init; } =
+        $"Run `{CalledAs.Command} snapshot create VOLUME --backup-target TARGET`, or wait for a SnapshotSchedule with that target.";
 
     /// <summary>Omits most of the spec, so that one tenant's invalid spec does not prevent the checks.</summary>
     public sealed record Volume(ObjectMetadata Metadata, ReplicatedVolumeStatus? Status = null, Sharing? Spec = null)

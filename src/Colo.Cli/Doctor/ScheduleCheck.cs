@@ -11,7 +11,9 @@ internal static class ScheduleCheck
     public static IEnumerable<Finding> Of(Safety facts)
     {
         SnapshotSchedule[] active = [.. facts.Schedules.Value.Where(schedule => !schedule.Spec.Suspend)];
-        return active.Length == 0 ? [] : active.Select(FaultOf).OfType<Finding>().DefaultIfEmpty(Finding.Ok($"{active.Length} running"));
+        int suspended = facts.Schedules.Value.Length - active.Length;
+        Finding fine = Finding.Ok($"{active.Length} running{(suspended > 0 ? $", {suspended} suspended" : "")}");
+        return active.Length + suspended == 0 ? [] : active.Select(FaultOf).OfType<Finding>().DefaultIfEmpty(fine);
     }
 
     private static Finding? FaultOf(SnapshotSchedule schedule)
@@ -25,6 +27,10 @@ internal static class ScheduleCheck
                 $"The schedule {space}/{name} cannot run. {never.Message}",
                 "Remove that cause, or suspend the schedule.",
                 $"kubectl -n {space} edit snapshotschedule {name}"),
+
+            // Without a selector, it only waits for the first claim or VM of its namespace.
+            { Reason: "NoClaims" or "NoVms" } when (schedule.Spec.Vms ?? schedule.Spec.Selector)
+                is { MatchLabels: null or { Count: 0 }, MatchExpressions: null or [] } => null,
             ({ Status: "False" } or { Reason: "KeepsTooMany" or "Late" }) and var fault => Finding.Warning(
                 $"The schedule {space}/{name} reports {fault.Reason}. {fault.Message}",
                 "Remove that cause.",

@@ -162,7 +162,7 @@ internal sealed partial class ImportPlan(ParseResult parsed)
         }
         catch (Exception e) when (e is InvalidDataException or YamlException)
         {
-            throw new CommandException(ExitCode.Usage, $"{SshKeys.Name}: {e.Message}");
+            throw new CommandException(ExitCode.Usage, $"{SshKeys.Name}: {e.Message.Replace("spec.cloudInit.sshKeys", "it")}");
         }
     }
 

@@ -82,7 +82,9 @@ internal static class TakeCommand
             { Damage: { } loss } => throw new CommandException(ExitCode.Failed, $"{row.Name} is taken and uploaded, but {loss.Message}"),
             { Reference: not null } done => ($"is taken. Its backup has added {Documents.Size(done.StoredBytes)} to {target}", row.Status),
             var failed => throw new CommandException(
-                ExitCode.Failed, $"{row.Name} is taken, but its upload failed and is repeated. {failed.Reason}: {failed.Message}"),
+                ExitCode.Failed,
+                $"{row.Name} is taken, but its upload failed and is repeated. {failed.Reason}: {failed.Message?.TrimEnd('.')}. "
+                + $"To give it up, run `{installation.Mode.Command} snapshot delete {row.Group ?? row.Name}`"),
         };
     }
 

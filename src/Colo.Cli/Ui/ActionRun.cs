@@ -70,6 +70,7 @@ internal sealed class ActionRun(ActionView action, HttpListenerRequest request)
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
+            Environment = { [CalledAs.Variable] = CalledAs.Program },
         })!;
         command.StandardInput.Close();
         string[] texts = await Task.WhenAll(ReadAsync(command.StandardError, token), ReadAsync(command.StandardOutput, token));

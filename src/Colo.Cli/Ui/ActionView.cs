@@ -20,9 +20,10 @@ internal sealed record ActionView(string Label, [property: JsonIgnore] IReadOnly
         foreach (FieldView field in Fields)
         {
             int at = Arguments.Index().First(word => $"={word.Item}".EndsWith($"={field.Name}", StringComparison.Ordinal)).Index;
-            filled[at] = valueOf(field)?.Trim() is [not ('-' or '@'), ..] value && !value.Any(char.IsControl)
+            filled[at] = valueOf(field)?.Trim() is [not ('-' or '@' or '~'), ..] value && !value.Any(char.IsControl)
                 ? Arguments[at][..^field.Name.Length] + value
-                : throw new CommandException(ExitCode.Usage, $"{field.Label}: give one line that begins with neither - nor @");
+                : throw new CommandException(
+                    ExitCode.Usage, $"{field.Label}: give one line that does not begin with -, @ or ~. Write paths in full");
         }
 
         return filled;

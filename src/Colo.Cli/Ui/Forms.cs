@@ -7,7 +7,7 @@ namespace Colo.Cli.Ui;
 internal sealed class Forms(bool isLocal, Func<string[], string, string[]> complete)
 {
     private static readonly FieldView Name = new("NAME", "Name"), NewName = new("NEW-NAME", "New name");
-    private static readonly FieldView Target = new("TARGET", "Backup target of the chart");
+    private static readonly FieldView Target = new("TARGET", "Backup target, such as offsite");
     private static readonly FieldView Network = new("NETWORK", "Network: pod, none, BRIDGE or BRIDGE:VLAN", "pod");
 
     private static readonly FieldView[] Machine = [new("SIZE", "Size of the disk", "32Gi"), new("MEMORY", "Memory", "2Gi"), Network];

@@ -305,7 +305,7 @@ public static class OperatorHost
         services.AddSingleton<OutageLease>().AddSingleton<SiteGuard>().AddSingleton<ISiteHolds>(s => s.GetRequiredService<SiteGuard>());
         services.AddSingleton<IControllerSource>(s => s.GetRequiredService<SiteGuard>());
         services.AddSingleton<IVolumeInput>(s => s.GetRequiredService<SiteGuard>());
-        services.AddSingleton<IVolumeCondition>(s => s.GetRequiredService<SiteGuard>());
+        services.AddSingleton<IVolumeCondition>(s => s.GetRequiredService<SiteGuard>()).AddSingleton<IVolumeCondition, BackupReach>();
         services.AddSingleton<StandbyWatch>().AddSingleton<StandbyVms>().AddSingleton<RequestCheck>();
         services.AddSingleton<StandbySources>().AddSingleton<IVolumeInput>(s => s.GetRequiredService<StandbySources>());
         services.AddSingleton<UnitObserver>().AddSingleton<UnitExecutor>().AddSingleton<IControllerSource, StandbyController>();

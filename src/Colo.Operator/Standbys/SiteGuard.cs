@@ -53,6 +53,14 @@ internal sealed class SiteGuard(
 
     public string? HoldOf(ObjectKey volume) => cluster.Volume(volume) is { } found ? Judge(found)?.Message : null;
 
+    /// <summary>The result of the last look into each target with backups of the volume.</summary>
+    public (string Target, string? Failure, bool HasAnswered)[] LooksAt(ObjectKey volume) =>
+    [
+        .. from target in cluster.Volume(volume) is { } found && found.Holder() is null ? TargetsOf(found) : []
+           let look = looks.GetValueOrDefault((volume, target))
+           select (target, look?.Failure, look?.Noted is not null),
+    ];
+
     public ValueTask<ReconcileRequest> AddAsync(ReconcileRequest request, VolumeSession session, CancellationToken token)
     {
         VolumeCondition? hold = Judge(session.Volume);
@@ -173,6 +181,8 @@ internal sealed class SiteGuard(
         using SemaphoreHold hold = await SemaphoreHold.TakeAsync(slots.GetOrAdd(target.Target, _ => new(LooksOfTarget)), token);
         PromoteBackupReply reply = await target.PromoteAsync(new() { Repository = look.Repository }, CancellationToken.None);
         string? before = HoldOf(volume.Key);
+        bool isNews = look.Failure != reply.Failure?.Reason
+            || (look.Noted is null && volume.Value.Status?.Conditions.Any(c => c.Reason == ConditionReason.TargetFails) == true);
         look.Failure = reply.Failure?.Reason;
         if (reply.Failure is null)
         {
@@ -180,7 +190,7 @@ internal sealed class SiteGuard(
             look.NotedAt = begun;
         }
 
-        if (HoldOf(volume.Key) != before || (outage.UncheckedSince is not null && reply.Failure is null))
+        if (isNews || HoldOf(volume.Key) != before || (outage.UncheckedSince is not null && reply.Failure is null))
         {
             volumes.Add(volume.Key);
         }

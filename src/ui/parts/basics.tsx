@@ -24,10 +24,15 @@ export function Badge({ text, tone = "warn" }: { text: string; tone?: Tone }): J
     return <span class={`badge ${tone}`}>{words(text)}</span>;
 }
 
+/** A browser would also break the line after the dashes of an option. */
+function Code({ text }: { text: string }): JSX.Element {
+    return <code>{text.split(/( )/).map((word, index) => (word.startsWith("-") ? <span key={`${index}`}>{word}</span> : word))}</code>;
+}
+
 /** Shows the commands that a message quotes as code. */
 export function Message({ text }: { text: string }): JSX.Element {
     const parts = sentence(text).split("`");
-    return <>{parts.map((part, index) => (index % 2 ? <code key={part}>{part}</code> : part))}</>;
+    return <>{parts.map((part, index) => (index % 2 ? <Code key={part} text={part} /> : part))}</>;
 }
 
 export function Command({ text }: { text: string }): JSX.Element {
@@ -35,7 +40,7 @@ export function Command({ text }: { text: string }): JSX.Element {
     const copy = (): Promise<void> => navigator.clipboard.writeText(text).then(() => setCopied(text));
     return (
         <span class="command">
-            <code>{text}</code>
+            <Code text={text} />
             <button type="button" class="quiet" onClick={copy} aria-label={`Copy ${text}`}>
                 {copied === text ? "Copied" : "Copy"}
             </button>

@@ -63,12 +63,13 @@ public sealed class UiSourceTests(ColoCluster kube)
     public async Task The_page_names_a_missing_backup_a_failing_one_and_an_old_one()
     {
         string space = await kube.NewNamespaceAsync();
-        await kube.CreateVolumeAsync(space, "db");
+        string uid = await kube.CreateVolumeAsync(space, "db");
         using ClusterConnection cluster = Connect(kube.Server.AdminKubeconfig, space);
         ClusterSource source = new(cluster, wantsAll: false, ["--context=site"]);
+        await BackupAsync("of-a-namesake", TimeSpan.FromHours(1), $"reference: {space}/another-uid/a");
         (await BackupsAsync()).ShouldHaveSingleItem().Message.ShouldBe($"The volume {space}/db has no backup.");
 
-        await BackupAsync("old", TimeSpan.FromDays(9), "reference: a/b");
+        await BackupAsync("old", TimeSpan.FromDays(9), $"reference: {space}/{uid}/b");
         await BackupAsync("new", TimeSpan.Zero, "reason: StoreUnreachable, message: The cause.");
         Finding[] faults = await BackupsAsync();
         faults.Select(finding => finding.Message).ShouldBe(
@@ -78,8 +79,13 @@ public sealed class UiSourceTests(ColoCluster kube)
         ]);
         faults[0].Command.ShouldEndWith(" new --context=site");
 
-        await BackupAsync("new", TimeSpan.Zero, "reference: a/c, reason: null");
+        await BackupAsync("new", TimeSpan.Zero, $"reference: {space}/{uid}/c, reason: null");
         (await BackupsAsync()).ShouldHaveSingleItem().Result.ShouldBe(CheckResult.Ok);
+
+        await kube.Admin.OutputAsync(
+            "patch", "rvol", "db", "-n", space, "--type=merge", "--subresource=status", "-p",
+            "status: {conditions: [{type: BackupsReachable, status: 'False', reason: TargetFails, message: the cause}]}");
+        (await BackupsAsync())[0].Message.ShouldBe($"The volume {space}/db cannot be restored now: the cause.");
 
         async Task<Finding[]> BackupsAsync() => [.. (await source.ReadAsync(Token)).Findings.Where(finding => finding.Check == "backups")];
 
@@ -96,6 +102,20 @@ public sealed class UiSourceTests(ColoCluster kube)
                 "patch", "rvsnap", name, "-n", space, "--type=merge", "--subresource=status", "-p",
                 $"status: {{time: '{ColoCluster.Time(DateTimeOffset.UtcNow - age)}', backup: {{{backup}}} }}");
         }
+    }
+
+    [Fact]
+    public async Task The_page_names_a_volume_whose_deletion_waits()
+    {
+        string space = await kube.NewNamespaceAsync();
+        await kube.CreateVolumeAsync(space, "db", ColoCluster.Protected());
+        await kube.Admin.OutputAsync("patch", "rvol", "db", "-n", space, "--type=merge", "-p", "metadata: {finalizers: [a.example/b]}");
+        await kube.Admin.OutputAsync("delete", "rvol", "db", "-n", space, "--wait=false");
+        using ClusterConnection cluster = Connect(kube.Server.AdminKubeconfig, space);
+
+        Overview overview = await new ClusterSource(cluster, wantsAll: false, []).ReadAsync(Token);
+
+        overview.Findings.Single(finding => finding.Check == "copies").Message.ShouldStartWith($"The volume {space}/db is deleted as soon");
     }
 
     [Fact]

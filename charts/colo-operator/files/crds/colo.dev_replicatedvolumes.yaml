@@ -877,7 +877,7 @@ spec:
                       type: string
                 x-kubernetes-list-type: atomic
               conditions:
-                description: The conditions Ready, Protected, FullyReplicated, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged, MountDead, SnapshotsProtected and ControlPlaneSurvives.
+                description: The conditions Ready, Protected, FullyReplicated, Degraded, Resyncing, FailoverInProgress, SpecApplied, BufferFull, DataDamaged, MountDead, SnapshotsProtected, BackupsReachable and ControlPlaneSurvives.
                 type: array
                 items:
                   type: object

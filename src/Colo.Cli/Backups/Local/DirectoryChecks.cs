@@ -71,6 +71,7 @@ internal sealed class DirectoryChecks(DirectoryBackups backups) : IBackupChecks
     private async Task<List<CheckedBackup>> CheckAsync(Repository repository, string request, CancellationToken token)
     {
         List<CheckedBackup> results = [];
+        Dictionary<string, CheckBackupReply> replies = new(StringComparer.Ordinal);
         ProgressLines lines = new(repository.Volume);
         foreach (CatalogEntry? backup in repository.Backups.Select(DirectoryBackups.EntryOf).DefaultIfEmpty())
         {
@@ -83,6 +84,7 @@ internal sealed class DirectoryChecks(DirectoryBackups backups) : IBackupChecks
                 await Task.Delay(DirectoryBackups.Poll, token);
             }
 
+            replies[backup?.Reference ?? ""] = reply;
             results.Add(new(
                 repository.Volume,
                 backup?.ShortId(),
@@ -90,7 +92,32 @@ internal sealed class DirectoryChecks(DirectoryBackups backups) : IBackupChecks
                 reply.Failure is null ? null : BackupProcess.Failed(reply.Failure).Message));
         }
 
+        await NoteAsync(repository, replies, hasReadData: !request.StartsWith(BackupCheck.QuickPrefix, StringComparison.Ordinal), token);
         return results;
+    }
+
+    /// <summary>Stores the results where the web page reads them. Without an installation, there is no such page.</summary>
+    private async Task NoteAsync(
+        Repository repository, Dictionary<string, CheckBackupReply> replies, bool hasReadData, CancellationToken token)
+    {
+        LocalSnapshotClient snapshots = new(backups.Local);
+        foreach (LocalSnapshot snapshot in File.Exists(backups.Local.Layout.Snapshots) ? snapshots.Stored : [])
+        {
+            if (snapshot is not { IsUsable: true, Backup: { Reference: { } reference } noted } || noted.Target != backups.Place
+                || StoredBackup.RepositoryIn(reference) != repository.Path)
+            {
+                continue;
+            }
+
+            BackupLoss? damage = replies.GetValueOrDefault(reference) switch
+            {
+                null => new() { Reason = "NoSuchBackup", Message = "Its file in the repository is missing or unreadable." },
+                { Damage: { } found } => BackupLoss.Of(found),
+                { Failure: null } when hasReadData => null,
+                _ => noted.Damage,
+            };
+            await snapshots.TrySendAsync(new(SnapshotVerb.NoteBackup, snapshot.Name) { Backup = noted with { Damage = damage } }, token);
+        }
     }
 
     /// <summary>A repository without a readable backup is always included, because its volume is unknown.</summary>

@@ -40,6 +40,15 @@ test("restore", async () => {
     await act(page, "Restore", { Snapshot: snapshot, "New name": "restored" });
 });
 
+test("silent store", async () => {
+    const page = await site.open();
+
+    // The operator reads the target once a minute, and then waits for it twice.
+    await page.getByText(/the backup target offsite cannot be read/).waitFor({ timeout: 200000 });
+
+    assert.match(await doctor(), /cannot\s+be\s+restored\s+now/);
+});
+
 test("failed backup", async () => {
     const page = await site.open();
 
@@ -54,6 +63,7 @@ test("damaged backup", async () => {
     const page = await site.open();
 
     await page.getByRole("region", { name: "Backups" }).getByText("Problem").waitFor();
+    await page.getByText(/cannot be read/).waitFor({ state: "detached" });
 
     await page
         .getByText(/in offsite is damaged/)

@@ -22,7 +22,7 @@ async function io(name: string, command: string): Promise<void> {
     await run("qemu-io", "-f", "raw", "-c", command, (await site.status("status", name)).endpoint.uri);
 }
 
-test("a backup counts only while its folder shows it", async () => {
+test("a backup counts only while its folder has it, and no check finds damage", async () => {
     const page = await site.open("/volumes/default/db");
     await act(page, "Back up", backups);
     await page.getByRole("link", { name: "Overview" }).click();
@@ -34,6 +34,13 @@ test("a backup counts only while its folder shows it", async () => {
     await page.getByText(/my backups does not show its last backup/).waitFor();
     await rename(`${backups.Folder} away`, `${backups.Folder}`);
     await headline(page, "Everything is safe");
+
+    const options = ["--from", `${backups.Folder}`, "--password-file", `${backups["File with"]}`];
+    await run("sh", "-c", 'find "$0" -path "*/data/*" -type f -exec shred -n 1 --exact -f {} +', `${backups.Folder}`);
+    await assert.rejects(site.local("backup", "check", ...options));
+    await page.getByText(/my backups is damaged/).waitFor();
+    await site.local("backup", "repair", ...options).catch(() => "the former backup may stay damaged");
+    await headline(page, "Everything is safe");
     await page.close();
 });
 
@@ -43,9 +50,11 @@ test("a volume grows, and its backup is restored under a new name", async () => 
 
     await assert.rejects(act(page, "Grow", { "New size": "16Mi" }), /cannot shrink/);
     await page.keyboard.press("Escape");
+    await assert.rejects(act(page, "Grow", { "New size": "15Ti" }), /grows as soon as it can/);
+    await page.keyboard.press("Escape");
     assert.match(await act(page, "Grow", { "New size": "64Mi" }), /^coloctl local grow db --size=64Mi /);
     assert.match(await act(page, "Back up", backups), /--to='[^']*my backups' /);
-    await assert.rejects(act(page, "Restore", { ...backups, "New name": "--help" }), /begins with neither/);
+    await assert.rejects(act(page, "Restore", { ...backups, "New name": "--help" }), /does not begin with/);
     await page.keyboard.press("Escape");
     await act(page, "Restore", { ...backups, "New name": "copy" });
 

@@ -35,6 +35,7 @@ public sealed class PageTests(KubeCluster cluster) : Scenario(cluster)
         await KubeCluster.RunAsync("kubectl", "patch", first, "--type=merge", "-p", "spec: {keepLocal: false}");
         await target.HangDuringAsync(async () =>
         {
+            await BrowseAsync("silent store", claim.Name);
             await using RunningTool backup = RunningTool.Start(
                 ClusterSettings.Plugin,
                 ["snapshot", "create", claim.Name, $"--backup-target={BackupTarget.Name}", "--kubeconfig", ClusterSettings.Kubeconfig]);

@@ -11,11 +11,12 @@ public sealed class ScheduleCheckTests(KubeApiServerFixture kube) : IClassFixtur
     {
         await using ChartInstallation chart = await ChartInstallation.StartAsync(kube);
         await AddAsync("fine", "True", "Scheduled");
-        await AddAsync("paused", "False", "Suspended", suspend: "true");
-        (await FindingsAsync()).ShouldHaveSingleItem().Result.ShouldBe(CheckResult.Ok);
+        await AddAsync("paused", "False", "Suspended", spec: "suspend: true");
+        await AddAsync("early", "False", "NoClaims");
+        (await FindingsAsync()).Select(finding => (finding.Result, finding.Message)).ShouldBe([(CheckResult.Ok, "2 running, 1 suspended")]);
 
         await AddAsync("broken", "False", "SnapshotApiMissing");
-        await AddAsync("empty", "False", "NoClaims");
+        await AddAsync("empty", "False", "NoClaims", spec: "selector: {matchLabels: {app: typo}}");
 
         (await FindingsAsync()).Select(finding => (finding.Result, finding.Message)).ShouldBe(
         [
@@ -26,14 +27,14 @@ public sealed class ScheduleCheckTests(KubeApiServerFixture kube) : IClassFixtur
         async Task<IEnumerable<Finding>> FindingsAsync() => (await chart.DiagnoseAsync()).Findings.Where(f => f.Check == "schedules");
     }
 
-    private async Task AddAsync(string name, string status, string reason, string suspend = "false")
+    private async Task AddAsync(string name, string status, string reason, string spec = "suspend: false")
     {
         await kube.Admin.ApplyAsync(
             $$"""
             apiVersion: colo.dev/v1alpha1
             kind: SnapshotSchedule
             metadata: {name: {{name}}, namespace: default}
-            spec: {cron: "@daily", keep: {last: 1}, suspend: {{suspend}}}
+            spec: {cron: "@daily", keep: {last: 1}, {{spec}} }
             """);
         await kube.Admin.OutputAsync(
             "patch", "snapshotschedule", name, "-n", "default", "--type=merge", "--subresource=status", "-p",
