@@ -156,6 +156,7 @@ public sealed partial class CheckedDisk
         using RangeLock.Held held = await locks.AcquireAsync(blocks);
         if (table is not { } sums || isOff)
         {
+            HasRefusedMark = true;
             return BlockStatus.NotSupported;
         }
 

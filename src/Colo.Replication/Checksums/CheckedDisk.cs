@@ -83,6 +83,9 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     /// <summary>False while a read may return old damage, because its block has no checksum yet.</summary>
     internal bool ChecksAllData => table is not null && !isOff && !hasGaps;
 
+    /// <summary>A resync could not mark a block as damaged, because the checksums are off. Only a new open turns them on.</summary>
+    internal bool HasRefusedMark { get; private set; }
+
     /// <summary>Owns the disk, also if it throws. With a read-only disk, no file changes.</summary>
     /// <exception cref="IOException">The state cannot be stored.</exception>
     public static async Task<CheckedDisk> OpenAsync(ILocalDisk disk, CheckedDiskOptions options)

@@ -47,7 +47,9 @@ internal sealed class SecondarySelfCheck(SecondaryRole role, ReplicaParts parts)
                 }
             }
 
-            Note(role.IsComplete ? parts.LostFlush()?.Message : role.UndoFailure);
+            Note(role.IsComplete ? parts.LostFlush()?.Message
+                : role.Disk.Checksums is { HasRefusedMark: true } ? "its resync needs its checksums, whose file has failed"
+                : role.UndoFailure);
         }
         catch (Exception e) when (FaultMapping.IsExpected(e))
         {

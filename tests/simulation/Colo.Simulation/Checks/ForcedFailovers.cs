@@ -29,6 +29,9 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <summary>By node: what the disk held before a resync began to overwrite it.</summary>
     private readonly Dictionary<string, int[]> beforeResync = new(StringComparer.Ordinal);
 
+    /// <summary>The contents from before those resyncs of a node whose end may not have been stored.</summary>
+    private readonly List<(string Node, int[] Content)> beforeDoubtfulResyncs = [];
+
     /// <summary>By node: writes that its guest issued after a failover to another node.</summary>
     private readonly Dictionary<string, List<(int First, int Count, WriteEntry Entry)>> late = new(StringComparer.Ordinal);
 
@@ -145,6 +148,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     {
         left.Remove(node);
         beforeResync.Remove(node);
+        beforeDoubtfulResyncs.RemoveAll(one => one.Node == node);
         late.Remove(node);
         discarded.Remove(node);
         alone.Remove(node);
@@ -159,6 +163,7 @@ internal sealed class ForcedFailovers(SimWorld world)
         {
             left[node] = new(world.Registers.Copy(), world.Registers.Now, MayHaveMore: true);
             beforeResync.Remove(node);
+            beforeDoubtfulResyncs.RemoveAll(one => one.Node == node);
         }
     }
 
@@ -166,7 +171,7 @@ internal sealed class ForcedFailovers(SimWorld world)
     public void MayHaveClosed(string node)
     {
         Rejoins(node);
-        beforeResync.Remove(node);
+        beforeDoubtfulResyncs.AddRange(beforeResync.Remove(node, out int[]? older) ? [(node, older)] : []);
     }
 
     /// <summary>An equal copy is attached. It receives writes, even while a rebuilt record calls it Stale.</summary>
@@ -242,7 +247,7 @@ internal sealed class ForcedFailovers(SimWorld world)
 
     /// <summary>Called before a copy serves. If it is stale, the register model is reset to its content.</summary>
     /// <returns>Null if the copy is not stale. Otherwise its content from before a resync, or empty if no resync had begun.</returns>
-    public int[]? Promotes(Machine machine, long term)
+    public int[]? Promotes(Machine machine, long term, int[]? content)
     {
         string former = served;
         served = machine.Node;
@@ -260,6 +265,8 @@ internal sealed class ForcedFailovers(SimWorld world)
 
         world.Trace.Log($"{machine.Node} is promoted under term {term} although it misses writes");
         bool hasBegunResync = beforeResync.Remove(machine.Node, out int[]? older);
+        older = beforeDoubtfulResyncs.Find(one => one.Node == machine.Node && one.Content.AsSpan().SequenceEqual(content)).Content ?? older;
+        beforeDoubtfulResyncs.RemoveAll(one => one.Node == machine.Node);
         if (former != machine.Node)
         {
             MarkStale(former);

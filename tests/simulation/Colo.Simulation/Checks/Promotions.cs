@@ -71,7 +71,7 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
         world.Sizes.Promoted(machine, served.LengthBytes);
         int[]? values = isRead ? Content.ValuesOf(disk) : null;
         bool isUnknown = world.Forced.IsUnknown(machine, spec.Term);
-        int[]? beforeResync = world.Forced.Promotes(machine, spec.Term);
+        int[]? beforeResync = world.Forced.Promotes(machine, spec.Term, values);
         if (isUnknown && values is not null)
         {
             registers.Reset(values, spec.Term);
