@@ -30,6 +30,7 @@ internal static class Checks
     public static Finding Cleaned(Finding finding) => finding with
     {
         Message = Printable.Of(Redaction.OfText(finding.Message).ReplaceLineEndings(" ").Trim(), MaxMessageLength),
+        Remedy = finding.Remedy is { } remedy ? QuotedCommands.Complete(remedy) : null,
     };
 
     /// <summary>One cause usually affects many objects. A finding then names the first one.</summary>

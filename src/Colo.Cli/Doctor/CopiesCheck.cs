@@ -12,7 +12,8 @@ internal static class CopiesCheck
         Safety.Volume[] volumes = [.. facts.Volumes.Value.Where(volume => IsInUse(volume.Metadata) || AwaitsDeletion(volume))];
         IEnumerable<Finding> doomed =
             from volume in volumes
-            where AwaitsDeletion(volume) && volume.Metadata.Labels?.ContainsKey(ProvisionedVolumes.Label) != true
+            where AwaitsDeletion(volume)
+            where volume.Metadata.Labels?.ContainsKey(ProvisionedVolumes.Label) != true || volume.Status!.Consumers is [_, ..]
             select Finding.Warning(
                 $"The volume {volume.Label} is deleted as soon as nothing uses it: {volume.Status!.Message}",
                 "End that use. To keep the data, fill a new volume from this one.",

@@ -116,7 +116,6 @@ internal sealed class ClusterSource(ClusterConnection cluster, bool wantsAll, st
     private Finding InContext(Finding finding) => finding with
     {
         Message = QuotedCommands.Complete(finding.Message),
-        Remedy = finding.Remedy is { } remedy ? QuotedCommands.Complete(remedy) : null,
         Command = finding.Command is { } command ? $"{command} {QuotedCommands.Join(sameCluster)}".TrimEnd() : null,
     };
 

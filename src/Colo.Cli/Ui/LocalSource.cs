@@ -78,7 +78,7 @@ internal sealed class LocalSource(LocalInstallation local, string[] sameDirector
             Reading.Of<Standby>([]))
         {
             HowToBackUp = (lost is null ? "" : $"The folder {lost} does not show its last backup. Check its disk or share. ")
-                + QuotedCommands.Complete("Run `coloctl local backup create VOLUME --to FOLDER --password-file FILE` regularly."),
+                + "Run `coloctl local backup create VOLUME --to FOLDER --password-file FILE` regularly.",
         };
     }
 

@@ -11,6 +11,7 @@ internal sealed class BackupReach(SiteGuard guard) : IVolumeCondition
 
     public VolumeCondition? Of(ObjectKey volume, VolumeCondition? before, ReplicatedVolumeStatus status) => guard.LooksAt(volume) switch
     {
+        null => null,
         var looks when looks.FirstOrDefault(look => look.Failure is not null) is (var target, { } failure, _) => new()
         {
             Type = Type,

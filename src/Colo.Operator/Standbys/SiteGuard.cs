@@ -53,8 +53,8 @@ internal sealed class SiteGuard(
 
     public string? HoldOf(ObjectKey volume) => cluster.Volume(volume) is { } found ? Judge(found)?.Message : null;
 
-    /// <summary>The result of the last look into each target with backups of the volume.</summary>
-    public (string Target, string? Failure, bool HasAnswered)[] LooksAt(ObjectKey volume) =>
+    /// <summary>The result of the last look into each target with backups of the volume. Null until the snapshots are listed.</summary>
+    public (string Target, string? Failure, bool HasAnswered)[]? LooksAt(ObjectKey volume) => !snapshots.IsKnown ? null :
     [
         .. from target in cluster.Volume(volume) is { } found && found.Holder() is null ? TargetsOf(found) : []
            let look = looks.GetValueOrDefault((volume, target))

@@ -156,7 +156,7 @@ public sealed partial class CheckedDisk
         using RangeLock.Held held = await locks.AcquireAsync(blocks);
         if (table is not { } sums || isOff)
         {
-            HasRefusedMark = true;
+            HasRefusedMark = table is not null;
             return BlockStatus.NotSupported;
         }
 

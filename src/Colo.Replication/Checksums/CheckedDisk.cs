@@ -83,7 +83,10 @@ public sealed partial class CheckedDisk : ILocalDisk, IActivityStore, IActivityO
     /// <summary>False while a read may return old damage, because its block has no checksum yet.</summary>
     internal bool ChecksAllData => table is not null && !isOff && !hasGaps;
 
-    /// <summary>A resync could not mark a block as damaged, because the checksums are off. Only a new open turns them on.</summary>
+    /// <summary>
+    /// A resync could not mark a block as damaged, because the checksums have failed since the open. A new open turns them on again. If
+    /// that fails too, this stays false, so that the copy is replaced like any other whose resyncs fail.
+    /// </summary>
     internal bool HasRefusedMark { get; private set; }
 
     /// <summary>Owns the disk, also if it throws. With a read-only disk, no file changes.</summary>

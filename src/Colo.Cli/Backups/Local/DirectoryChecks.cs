@@ -10,6 +10,9 @@ internal sealed class DirectoryChecks(DirectoryBackups backups) : IBackupChecks
 {
     private readonly BackupProcess process = backups.Process;
 
+    /// <summary>The installation's backups from before the listing. A later one is not in that listing, although it exists.</summary>
+    private readonly HashSet<string?> known = [.. SnapshotsOf(backups.Local).Select(snapshot => snapshot.Backup?.Reference)];
+
     public async Task<IReadOnlyList<CheckedBackup>> CheckAsync(string? volume, string request, CancellationToken token)
     {
         List<CheckedBackup> results = [];
@@ -100,8 +103,7 @@ internal sealed class DirectoryChecks(DirectoryBackups backups) : IBackupChecks
     private async Task NoteAsync(
         Repository repository, Dictionary<string, CheckBackupReply> replies, bool hasReadData, CancellationToken token)
     {
-        LocalSnapshotClient snapshots = new(backups.Local);
-        foreach (LocalSnapshot snapshot in File.Exists(backups.Local.Layout.Snapshots) ? snapshots.Stored : [])
+        foreach (LocalSnapshot snapshot in SnapshotsOf(backups.Local).Where(one => known.Contains(one.Backup?.Reference)))
         {
             if (snapshot is not { IsUsable: true, Backup: { Reference: { } reference } noted } || noted.Target != backups.Place
                 || StoredBackup.RepositoryIn(reference) != repository.Path)
@@ -116,9 +118,16 @@ internal sealed class DirectoryChecks(DirectoryBackups backups) : IBackupChecks
                 { Failure: null } when hasReadData => null,
                 _ => noted.Damage,
             };
-            await snapshots.TrySendAsync(new(SnapshotVerb.NoteBackup, snapshot.Name) { Backup = noted with { Damage = damage } }, token);
+            SnapshotRequest note = new(SnapshotVerb.NoteBackup, snapshot.Name) { Backup = noted with { Damage = damage } };
+            if (damage != noted.Damage && await new LocalSnapshotClient(backups.Local).TrySendAsync(note, token) is null)
+            {
+                new SnapshotStore(backups.Local.Layout, LocalState.LoadRequired(backups.Local.Layout)).NoteBackup(note);
+            }
         }
     }
+
+    private static IReadOnlyList<LocalSnapshot> SnapshotsOf(LocalInstallation local) =>
+        File.Exists(local.Layout.Snapshots) && File.Exists(local.Layout.State) ? new LocalSnapshotClient(local).Stored : [];
 
     /// <summary>A repository without a readable backup is always included, because its volume is unknown.</summary>
     private async Task<Repository[]> SelectAsync(string? volume, CancellationToken token)

@@ -138,19 +138,18 @@ public sealed class ControlLoop : IDisposable
 
     private ControlReply Patch(VolumeLoop loop, JsonObject patch)
     {
-        Save(loop.Name, volume => volume with { Manifest = Patched(volume.Manifest) });
-        loop.ChangeManifest(Patched);
+        Save(loop.Name, Patched);
+        loop.ChangeManifest(before => MergePatch.Apply(before, patch));
         return Report([loop]);
 
-        ReplicatedVolume Patched(ReplicatedVolume before)
+        LocalVolume Patched(LocalVolume before)
         {
-            ReplicatedVolume after = MergePatch.Apply(before, patch);
-            string? fault = VolumeRules.All.Where(rule => rule.Holds(before.Spec) && !rule.Holds(after.Spec))
+            ReplicatedVolume after = MergePatch.Apply(before.Manifest, patch);
+            string? fault = VolumeRules.All.Where(rule => rule.Holds(before.Manifest.Spec) && !rule.Holds(after.Spec))
                 .Select(rule => $"{rule.Path} {rule.Message}")
-                .Concat(VolumeRules.Changes.Where(rule => !rule.Holds(before.Spec, after.Spec))
-                    .Select(rule => $"{rule.Path} {rule.Message}"))
+                .Concat(before.RulesAgainst(after.Spec, layout).Select(rule => $"{rule.Path} {rule.Message}"))
                 .FirstOrDefault();
-            return fault is null ? after : throw new CommandException(ExitCode.Failed, $"{loop.Name}: spec.{fault}");
+            return fault is null ? before.With(after) : throw new CommandException(ExitCode.Failed, $"{loop.Name}: spec.{fault}");
         }
     }
 

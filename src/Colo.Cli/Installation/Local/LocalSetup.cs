@@ -115,21 +115,13 @@ internal static class LocalSetup
             }
 
             LocalVolume old = volumes[at];
-            ReplicatedVolumeSpec reached = old.Manifest.Spec;
-            if (volume.Spec.Size != old.Manifest.Spec.Size)
-            {
-                old = old with { FirstSize = old.FirstSize ?? reached.Size };
-                long grownBytes = layout.RecordOf(old.Uid).Read()?.MinSizeBytes ?? 0;
-                reached = reached with { Size = new(Math.Max(old.FirstSize.Value.Bytes, grownBytes)) };
-            }
-
-            if (VolumeRules.Changes.FirstOrDefault(r => !r.Holds(reached, volume.Spec)
-                && !(r == VolumeRules.SourceChange && MayChangeSource())) is { } broken)
+            if (old.RulesAgainst(volume.Spec, layout).FirstOrDefault(r => r != VolumeRules.SourceChange || !MayChangeSource())
+                is { } broken)
             {
                 throw new CommandException(ExitCode.Usage, $"{volume.Metadata.Name}: spec.{broken.Path} {broken.Message}");
             }
 
-            volumes[at] = old with { Manifest = volume };
+            volumes[at] = old.With(volume);
 
             bool MayChangeSource() => VolumeRules.MayChangeSource(layout.RecordOf(old.Uid).Read(), volume.Spec.Source);
         }

@@ -18,6 +18,22 @@ public sealed record LocalVolume(string Uid, ReplicatedVolume Manifest, VolumeIn
     /// <summary>The size before the first change of spec.size. Null if there was none.</summary>
     public ByteQuantity? FirstSize { get; init; }
 
+    public LocalVolume With(ReplicatedVolume manifest) => this with
+    {
+        FirstSize = manifest.Spec.Size == Manifest.Spec.Size ? FirstSize : FirstSize ?? Manifest.Spec.Size,
+        Manifest = manifest,
+    };
+
+    /// <summary>The rules that a change to this spec breaks. A size that has found no room can be lowered again.</summary>
+    public IEnumerable<VolumeChangeRule> RulesAgainst(ReplicatedVolumeSpec wanted, LocalLayout layout)
+    {
+        ReplicatedVolumeSpec reached = wanted.Size == Manifest.Spec.Size ? Manifest.Spec : Manifest.Spec with
+        {
+            Size = new(Math.Max((FirstSize ?? Manifest.Spec.Size).Bytes, layout.RecordOf(Uid).Read()?.MinSizeBytes ?? 0)),
+        };
+        return VolumeRules.Changes.Where(rule => !rule.Holds(reached, wanted));
+    }
+
     /// <summary>
     /// The nodes that have had a replica, like the finalizers in Kubernetes. If the record is lost, an empty pool there counts as not
     /// mounted. Null if there was none.

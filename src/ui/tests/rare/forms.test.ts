@@ -37,7 +37,9 @@ test("a backup counts only while its folder has it, and no check finds damage", 
 
     const options = ["--from", `${backups.Folder}`, "--password-file", `${backups["File with"]}`];
     await run("sh", "-c", 'find "$0" -path "*/data/*" -type f -exec shred -n 1 --exact -f {} +', `${backups.Folder}`);
+    await site.local("down");
     await assert.rejects(site.local("backup", "check", ...options));
+    await site.local("up");
     await page.getByText(/my backups is damaged/).waitFor();
     await site.local("backup", "repair", ...options).catch(() => "the former backup may stay damaged");
     await headline(page, "Everything is safe");
@@ -77,6 +79,8 @@ test("an uploaded disk becomes a VM, which grows and is restored under a new nam
     await act(page, "Restore", { ...backups, "New name": "twin" });
     await page.getByRole("link", { name: /^web-/ }).first().click();
     const disk = page.url().split("/").at(-1) ?? "";
+    await assert.rejects(act(page, "Grow", { "New size": "15Ti" }), /grows as soon as it can/);
+    await page.keyboard.press("Escape");
     await act(page, "Grow", { "New size": "1Gi" });
     assert.match(await site.local("vm", "status", "web", "-o", "json"), /"size": "1Gi"/);
     await io(disk.replace("web", "twin"), "read -P 9 1M 1M");

@@ -124,7 +124,7 @@ internal sealed partial class LocalSnapshots(
 
     private SnapshotReply NoteBackup(SnapshotRequest request)
     {
-        store.Change(all => all.Select(one => one.IsUsable && one.Name == request.Name ? one with { Backup = request.Backup } : one));
+        store.NoteBackup(request);
         return new();
     }
 

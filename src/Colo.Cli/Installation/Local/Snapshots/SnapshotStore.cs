@@ -72,7 +72,7 @@ public sealed record LocalSnapshot(string Name, string Uid, string VolumeUid)
 /// <param name="Fault">Why the guest was not frozen although it should have been.</param>
 public sealed record SnapshotOfVm(string Name, int Disks, string Definition, SnapshotConsistency Consistency, string? Fault = null);
 
-/// <summary>The content of snapshots.json, which only the control loop writes.</summary>
+/// <summary>The content of snapshots.json, which only the control loop writes while it runs.</summary>
 public sealed class SnapshotStore(LocalLayout layout, LocalState state)
 {
     private readonly Lock changing = new();
@@ -120,6 +120,9 @@ public sealed class SnapshotStore(LocalLayout layout, LocalState state)
             }
         }
     }
+
+    public void NoteBackup(SnapshotRequest note) =>
+        Change(all => all.Select(one => one.IsUsable && one.Name == note.Name ? one with { Backup = note.Backup } : one));
 
     /// <summary>Works on a full disk too, because a deletion is what frees space. The removal of the entries then saves the file.</summary>
     public void MarkDeleted(IReadOnlyList<LocalSnapshot> snapshots)
