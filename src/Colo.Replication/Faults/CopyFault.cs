@@ -1,3 +1,5 @@
+using Colo.Linux;
+
 namespace Colo.Replication;
 
 public enum CopyFaultKind
@@ -9,6 +11,9 @@ public enum CopyFaultKind
     OlderCopy,
     NeverFilled,
     NoCheckpoint,
+
+    /// <summary>Its pool was too full to open it. Its files are intact.</summary>
+    NoSpace,
 }
 
 /// <summary>Why a copy cannot serve. Code decides by the kind. The message is only for users.</summary>
@@ -38,5 +43,10 @@ public sealed record CopyFault(string Message, CopyFaultKind Kind = CopyFaultKin
     internal static readonly CopyFault NoCheckpoint =
         new("it holds no last checkpoint. Only LatestWrite is available", CopyFaultKind.NoCheckpoint);
 
-    internal static CopyFault Of(Exception error) => (error as ReplicationException)?.CopyFault ?? new(error.Message);
+    internal static CopyFault Of(Exception error) => (error as ReplicationException)?.CopyFault
+        ?? new(error.Message, LacksSpace(error) ? CopyFaultKind.NoSpace : CopyFaultKind.Other);
+
+    private static bool LacksSpace(Exception? error) =>
+        error is StateFileException { IsNoSpace: true } or FileOpenException { Error: FileOpenError.NoSpace }
+        || (error is not null && LacksSpace(error.InnerException));
 }

@@ -11,7 +11,7 @@ public sealed partial class Replica
     private volatile LayeredDisk? closedDisk;
 
     /// <summary>True also after a release, because the current copies may still have to fetch them.</summary>
-    public bool HoldsSnapshots => fault is null && metadata.Known is { } known && CountSnapshots(known) > 0;
+    public bool HoldsSnapshots => AreFilesIntact && metadata.Known is { } known && CountSnapshots(known) > 0;
 
     /// <summary>Only this object can close that disk, whose lock would keep any other from opening the replica.</summary>
     public bool HasOpenedClosedDisk => closedDisk is not null;
@@ -25,6 +25,9 @@ public sealed partial class Replica
     public IDefinitionFiles? Definitions => files.Layers.Definitions;
 
     internal LayeredDisk? Disk => primary?.Disk ?? secondary?.Disk ?? closedDisk;
+
+    /// <summary>A full pool is a usual reason to move a copy away. It must not cost the snapshots that only this copy has.</summary>
+    private bool AreFilesIntact => fault is null or { Kind: CopyFaultKind.NoSpace };
 
     /// <summary>The result is valid until the replica is closed or reopened. After that its calls and reads fail.</summary>
     /// <exception cref="VolumeFaultException">The replica is out of service.</exception>
@@ -69,7 +72,7 @@ public sealed partial class Replica
 
     /// <summary>The call may have waited for a release, after which the agent has forgotten this object.</summary>
     private async Task<LayeredDisk> OpenClosedDiskAsync() =>
-        fault is null && metadata.Known is { DiskCreated: true } known && (HasReplica || HoldsSnapshots)
+        AreFilesIntact && metadata.Known is { DiskCreated: true } known && (HasReplica || HoldsSnapshots)
             ? closedDisk = await LayeredDisk.OpenAsync(
                 await files.CheckedAsync(await files.OpenDiskToReadAsync(known), metadata, environment), files.Layers, metadata,
                 environment.Time)

@@ -119,6 +119,7 @@ public sealed class SeedRangeTests
     [InlineData(80078)]
     [InlineData(80183)]
     [InlineData(80761)]
+    [InlineData(80818)]
     [InlineData(90294)]
     [InlineData(90391)]
     [InlineData(90394)]

@@ -112,6 +112,9 @@ internal sealed class VerifyChecks(SimWorld world)
         {
             CheckCompleted(primary, secondary, reported);
         }
+
+        // A restarted primary runs a repeated request again.
+        id = "";
     }
 
     /// <summary>Called at random times.</summary>

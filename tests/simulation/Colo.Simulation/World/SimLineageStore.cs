@@ -1,3 +1,4 @@
+using Colo.Blocks;
 using Colo.Linux;
 using Colo.Replication;
 using Colo.Simulation.Agents;
@@ -93,10 +94,15 @@ internal sealed class SimLineageStore(AgentParts parts, LineageFiles files) : IL
             throw new ProcessKilledException();
         }
 
-        if (parts.Machine.Disk.LineageFails
-            || dice.Chance(parts.Machine.Disk.FlushFails * 0.5) || dice.Chance(parts.Machine.Disk.IsFull * 0.1))
+        if (parts.Machine.Disk.LineageFails || dice.Chance(parts.Machine.Disk.FlushFails * 0.5))
         {
             throw new IOException("the lineage cannot be written");
+        }
+
+        if (dice.Chance(parts.Machine.Disk.IsFull * 0.1))
+        {
+            throw new StateFileException(
+                StateFileError.Io, "lineage", "cannot be written", new IOException("full", (int)BlockStatus.NoSpace));
         }
     }
 }
