@@ -39,7 +39,8 @@ SEED_FIRST ?= 1
 ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
-PARTS ?= rare ui-test large faults seeds upgrade kubevirt e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-page e2e-stacked e2e-machine \
+PARTS ?= rare-core rare-features ui-test large faults seeds upgrade kubevirt \
+	e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-page e2e-stacked e2e-machine \
 	cgroup2 vm migration kvm vlan hardware iso memory stages powercut fuzz chaos standby pauses deaths lossy load \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage simulate-three
 
@@ -87,8 +88,16 @@ lint: build ## Check the format and lint the files that were added after the rel
 verify: deps build ## All long runs except scale and bench, in parts (root)
 	@eng/verify.sh $(PARTS)
 
-rare: deps build ## Costly tests of rare combinations of faults
-	@TESTS=rare eng/test.sh
+CORE_PROJECTS = (Colo.@(Operator|Agent|Control|Replication|EndToEnd).Tests)
+
+.PHONY: rare-core rare-features
+rare: rare-core rare-features ## Costly tests of rare combinations of faults
+
+rare-core: deps build ## ... of the operator, the agent and replication
+	@TESTS=rare PROJECTS='@$(CORE_PROJECTS)' eng/test.sh
+
+rare-features: deps build ## ... of the other projects
+	@TESTS=rare PROJECTS='!$(CORE_PROJECTS)' eng/test.sh
 
 .PHONY: large
 large: deps build ## Run the operator beside 5 GB of a tenant's objects, and read a file from a backup of 8 GiB (needs 20 GB of memory, and guestfish)

@@ -11,6 +11,8 @@
 #   share           a fortieth of the other rare tests. SHARE (0 to 39) selects it, and by default follows from the number of commits
 #   sample-seeds    Sample=ci in the simulator
 #
+# PROJECTS is a pattern that limits any of these to some projects.
+#
 # Without TESTS, FOLDERS limits the run to these folders of tests/, and still leaves the long tests out. WITH_SHARE=1 then adds those
 # of TESTS=share. They use the same processes and API servers, and they wait while the other tests work.
 #
@@ -83,7 +85,8 @@ select_projects() {
   for name in $selection; do
     [[ -d tests/$name ]] || selected+=("$name")
     for project in "tests/$name"/*.Tests; do
-      if [[ -d $project ]] && has_tests "${project##*/}"; then selected+=("$project"); fi
+      # shellcheck disable=SC2053
+      if [[ -d $project && ${project##*/} == ${PROJECTS:-*} ]] && has_tests "${project##*/}"; then selected+=("$project"); fi
     done
   done
   selected=("${selected[@]##*/}")

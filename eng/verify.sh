@@ -11,7 +11,7 @@ keep_evidence() {
   rm -rf "${results:?}/$1"
   case $1 in
     e2e*) mkdir "$results/$1" && { cp -r artifacts/e2e/{failed,logs} "$results/$1" || true; } ;;
-    rare | faults | seeds) cp -r artifacts/test "$results/$1" || true ;;
+    rare* | faults | seeds) cp -r artifacts/test "$results/$1" || true ;;
   esac
 }
 

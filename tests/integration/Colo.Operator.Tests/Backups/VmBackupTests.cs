@@ -271,9 +271,10 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
         await KubectlAsync("patch", "snapshotschedule/late", "--type=merge", "--subresource=status", "-p", LongAgo);
         await KubectlAsync("patch", "snapshotschedule/late", "--type=merge", "-p", """{"spec": {"suspend": false}}""");
 
+        // The next minute's run may fail before the first one is counted.
         using HttpClient http = new();
         foreach (string series in (string[])[
-            "colo_backup_failing{.*volume=\"shop-root\".*} 1", "colo_snapshot_schedule_overdue_seconds{.*schedule=\"late\"} [1-9]"])
+            "colo_backup_failing{.*volume=\"shop-root\".*} [1-9]", "colo_snapshot_schedule_overdue_seconds{.*schedule=\"late\"} [1-9]"])
         {
             await Eventually.TrueAsync(
                 async () => Regex.IsMatch(
