@@ -38,10 +38,15 @@ internal static class SecondaryOrder
             VolumeAction.DeleteReplica delete => delete with { Record = stored },
             _ => action,
         });
+
+        // A deletion is valid only under the record that the plan has seen, so it waits for the next plan.
         return plan with
         {
             Actions = changesPartner
-                ? [new VolumeAction.ReplaceRecord(stored, ordered, $"{ordered.Secondary} is resynced first"), .. actions]
+                ? [
+                    new VolumeAction.ReplaceRecord(stored, ordered, $"{ordered.Secondary} is resynced first"),
+                    .. actions.Where(action => action is not VolumeAction.DeleteReplica),
+                ]
                 : [.. actions],
         };
     }
