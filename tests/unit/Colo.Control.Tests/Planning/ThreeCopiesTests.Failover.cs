@@ -84,6 +84,19 @@ public sealed partial class ThreeCopiesTests
         Plan(input).Actions.Skip(1).ShouldBe(Join("node-c"));
     }
 
+    [Fact]
+    public void A_leftover_on_the_successor_of_a_gone_secondary_does_not_hold_up_the_other_secondary()
+    {
+        ObservedReplica gone = Given.Silent("node-b", Replacement.GoneGrace.TotalSeconds), leftover = B with { Node = "node-d" };
+        VolumeInput input = Input(Record(Stale, Stale), Degraded, gone, Given.Third(term: 6), leftover) with
+        {
+            Candidates = [Node("node-a"), Node("node-c"), Node("node-d")],
+        };
+
+        Plan(input).Message.ShouldContain("The secondary moves to node-d");
+        Plan(input).Actions.Skip(1).ShouldBe(Join("node-c"));
+    }
+
     [Theory]
     [InlineData(2, 0, "node-b")]
     [InlineData(3, 0, "node-c")]
