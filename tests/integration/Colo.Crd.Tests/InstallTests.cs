@@ -36,7 +36,7 @@ public sealed class InstallTests(CrdFixture crd)
     [InlineData("rvol.spec.failover.heartbeatTimeout", "a VM with this disk. This field must be from 500ms to 5m")]
     [InlineData("rvol.spec.mode", "MicroCheckpoint: You save VM state")]
     [InlineData("rvol.status.conditions.reason", "Machine-readable reason")]
-    [InlineData("rvol.status.replicas", "True if the replica holds every acknowledged write")]
+    [InlineData("rvol.status.replicas", "True if the copy holds every acknowledged write")]
     public async Task Explain_shows_the_doc_comments(string field, string says)
     {
         string text = await crd.Admin.OutputAsync("explain", field, "--api-version=colo.dev/v1alpha1");

@@ -90,7 +90,7 @@ public sealed class VmBackupTests(KubeApiServerFixture kube) : BackupClusterTest
         await KubectlAsync("delete", "pvm", "shop");
         await KubectlAsync("delete", "rvol", "-l", "colo.dev/disk-of=shop", "--wait=false");
 
-        (await ColoAsync("vm", "revert", "monday")).Error.ShouldContain("vm restore monday`");
+        (await ColoAsync("vm", "revert", "monday")).Error.ShouldContain($"vm restore monday -n {Cluster.Namespace}");
         (await ColoAsync("vm", "restore", "monday")).EnsureSuccess().ShouldContain("the disk root has the volume shop-root-2");
         await HasDataAsync("shop-root-2", "v-2");
         (await ColoAsync("vm", "restore", "monday")).Error.ShouldContain("or delete that VM first");
