@@ -40,7 +40,7 @@ ROUNDS ?= 20
 SEED ?=
 # Each takes less than an hour on two cores.
 PARTS ?= rare-core rare-features ui-test large faults seeds upgrade kubevirt \
-	e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-page e2e-stacked e2e-machine \
+	e2e-volumes e2e-alerts e2e-claims e2e-ipv6 e2e-vms e2e-debian e2e-page e2e-stacked e2e-machine \
 	cgroup2 vm migration kvm vlan hardware iso memory stages powercut fuzz chaos standby pauses deaths lossy load \
 	simulate-mixed simulate-moves simulate-snapshots simulate-buffers simulate-loss simulate-unusable simulate-damage simulate-three
 
@@ -160,15 +160,18 @@ e2e-alerts: ## Cause alerts on that cluster, follow their runbooks, and query th
 	@SCENARIO='*Alert*' eng/e2e.sh
 
 e2e-claims: ## The scenarios of e2e with claims
-	@SCENARIO='*Claim* -*.PageTests.*' eng/e2e.sh
+	@SCENARIO='*Claim* -*Alert* -*.Scenarios.Vm* -*.PageTests.*' eng/e2e.sh
 
 e2e-ipv6: ## Three scenarios of e2e on nodes whose primary family is IPv6
 	@COLO_IPV6=1 SCENARIO='*Primary_killed *Claim_whose_node_is_killed *Vm_in_lockstep_whose_node_is_emptied*' eng/e2e.sh
 
 e2e-vms: ## The scenarios of e2e with protected VMs
-	@SCENARIO='*.Scenarios.Vm* -*Alert*' eng/e2e.sh
+	@SCENARIO='*.Scenarios.Vm* -*Alert* -*_with_Debian_*' eng/e2e.sh
 
-.PHONY: e2e-page
+.PHONY: e2e-debian e2e-page
+e2e-debian: ## ... and those with a Debian guest: backups, drains and a standby site
+	@SCENARIO='*_with_Debian_*' eng/e2e.sh
+
 e2e-page: ## Use the web page on that cluster in Chromium (needs npm)
 	@SCENARIO='*.PageTests.*' eng/e2e.sh
 

@@ -39,7 +39,8 @@ public sealed class FilesystemBackupTests(KubeCluster cluster) : Scenario(cluste
         await node.ShellAsync($"mount -o loop {Image} {Folder}");
         await DeletePodAsync();
         await WaitAsync("{.status.phase}=Ready");
-        (await KubeCluster.ColoctlAsync("backup", "list", $"--target={BackupTarget.Name}")).ShouldMatch("(?s)first.*second|second.*first");
+        (await KubeCluster.ColoctlAsync("backup", "list", $"--target={BackupTarget.Name}", "-o", "wide"))
+            .ShouldMatch("(?s)first.*second|second.*first");
     }
 
     /// <summary>The remedy of docs/backups.md.</summary>
