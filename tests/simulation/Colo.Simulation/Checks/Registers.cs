@@ -38,6 +38,9 @@ internal sealed class Registers
     /// <summary>A flush makes <see cref="sectors"/> forget overwritten values. A copy that was left behind may still have them.</summary>
     private readonly List<(int First, int Count, WriteEntry Entry)> history = [];
 
+    /// <summary>What flushes have removed, oldest first. A read that began before the flush ended may still return it.</summary>
+    private readonly List<(long At, int Sector, Value Value)> forgotten = [];
+
     /// <summary>By sector: writes before this time may have been dropped by a power loss.</summary>
     private readonly long[] lossFloor;
 
@@ -174,7 +177,7 @@ internal sealed class Registers
     /// <param name="observes">A guest has read the value, not only a check.</param>
     public string? Check(int sector, int value, long asked, bool settles = false, bool observes = true)
     {
-        List<Value> values = sectors[sector];
+        List<Value> values = observes && !settles ? ValuesSince(sector, asked) : sectors[sector];
         long overwrittenBefore = Overwritten(values, asked, lossFloor[sector]);
         Value? found = null;
         foreach (Value candidate in values)
@@ -229,10 +232,9 @@ internal sealed class Registers
         answeredAt = Tick();
         for (int i = 0; i < sectors.Length; i++)
         {
-            List<Value> values = sectors[i];
-            if (values.Count > 1)
+            if (sectors[i].Count > 1)
             {
-                ForgetOverwritten(values, asked, lossFloor[i], flushFloor[i]);
+                ForgetOverwritten(i, asked);
             }
         }
     }
@@ -272,13 +274,30 @@ internal sealed class Registers
         }
     }
 
-    private static void ForgetOverwritten(List<Value> values, long flushAsked, long lostAt, long failedAt)
+    private List<Value> ValuesSince(int sector, long since)
     {
-        long before = Overwritten(values, flushAsked, Math.Max(lostAt, failedAt));
+        List<Value> values = sectors[sector];
+        for (int i = forgotten.Count - 1; i >= 0 && forgotten[i].At > since; i--)
+        {
+            if (forgotten[i].Sector == sector)
+            {
+                values = [forgotten[i].Value, .. values];
+            }
+        }
+
+        return values;
+    }
+
+    private void ForgetOverwritten(int sector, long flushAsked)
+    {
+        List<Value> values = sectors[sector];
+        long failedAt = flushFloor[sector];
+        long before = Overwritten(values, flushAsked, Math.Max(lossFloor[sector], failedAt));
         for (int i = values.Count - 1; i >= 0; i--)
         {
             if (values[i].Entry.Ended < before || (values[i].DeadSince < flushAsked && values[i].Entry.Asked > failedAt))
             {
+                forgotten.Add((Now, sector, values[i]));
                 values.RemoveAt(i);
             }
         }
