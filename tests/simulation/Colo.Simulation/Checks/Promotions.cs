@@ -72,6 +72,10 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
         int[]? values = isRead ? Content.ValuesOf(disk) : null;
         bool isUnknown = world.Forced.IsUnknown(machine, spec.Term);
         int[]? beforeResync = world.Forced.Promotes(machine, spec.Term, values);
+
+        // A copy that awaits a resync is promoted to its content from before that. It must lack no write, unless the record says so.
+        bool promisesEveryWrite = world.Arbiter.Record.SecondaryState == SecondaryState.InSync
+            && world.Arbiter.Record.RollbackTerm < spec.Term;
         if (isUnknown && values is not null)
         {
             registers.Reset(values, spec.Term);
@@ -83,7 +87,7 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
             (HasRolledBack, machine.HasLostWrites) = (true, false);
             registers.Reset(values, spec.Term);
         }
-        else if (spec.RecoveryPoint == RecoveryPoint.LastCheckpoint && spec.Term > Term
+        else if (spec.RecoveryPoint == RecoveryPoint.LastCheckpoint && spec.Term > Term && !promisesEveryWrite
             && (beforeResync is null || (beforeResync.Length == 0 && checkpoints.Has(machine) && !world.Forced.IsLatestAsked(spec.Term))))
         {
             if (world.Arbiter.Record.RollbackTerm < spec.Term)
