@@ -152,7 +152,9 @@ internal sealed partial class Injector
             power.Off(secondary);
         }
 
-        When(() => !world.Arbiter.Record!.ReplicatesTo(secondary.Node), fault.Lasts, isReplaced =>
+        // A silent secondary stays in the record for 30 s. In half of the seeds, the outage may outlast that.
+        TimeSpan limit = world.NewDice("long outages").Chance(0.5) ? 3 * fault.Lasts : fault.Lasts;
+        When(() => !world.Arbiter.Record!.ReplicatesTo(secondary.Node), limit, isReplaced =>
         {
             world.Coverage.Count(isReplaced ? "case:a third node" : "case:no third node");
             power.On(secondary);
