@@ -73,7 +73,7 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
         bool isUnknown = world.Forced.IsUnknown(machine, spec.Term);
         int[]? beforeResync = world.Forced.Promotes(machine, spec.Term, values);
 
-        // A copy that awaits a resync is promoted to its content from before that. It must lack no write, unless the record says so.
+        // A copy that awaits a resync is promoted to its earlier content. That must have every write, unless a rollback is recorded.
         bool promisesEveryWrite = world.Arbiter.Record.SecondaryState == SecondaryState.InSync
             && world.Arbiter.Record.RollbackTerm < spec.Term;
         if (isUnknown && values is not null)

@@ -38,7 +38,7 @@ internal sealed class Registers
     /// <summary>A flush makes <see cref="sectors"/> forget overwritten values. A copy that was left behind may still have them.</summary>
     private readonly List<(int First, int Count, WriteEntry Entry)> history = [];
 
-    /// <summary>What flushes have removed, oldest first. A read that began before the flush ended may still return it.</summary>
+    /// <summary>The values that flushes have removed, oldest first. A read that began earlier may still return them.</summary>
     private readonly List<(long At, int Sector, Value Value)> forgotten = [];
 
     /// <summary>By sector: writes before this time may have been dropped by a power loss.</summary>
