@@ -100,7 +100,8 @@ rare-features: deps build ## ... of the other projects
 	@TESTS=rare PROJECTS='!$(CORE_PROJECTS)' eng/test.sh
 
 .PHONY: large
-large: deps build ## Run the operator beside 5 GB of a tenant's objects, and read a file from a backup of 8 GiB (needs 20 GB of memory, and guestfish)
+large: deps build ## Run the operator beside 5 GB of a tenant's objects, and read a file from a backup of 8 GiB (needs 20 GB of memory)
+	@eng/deps.sh large
 	@eng/kube.sh >/dev/null
 	@tests/integration/Colo.Operator.Tests/bin/$(CONFIGURATION)/net11.0/Colo.Operator.Tests -noColor -noLogo -showLiveOutput \
 		-explicit only -class '*.LargeObjectTests'

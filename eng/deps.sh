@@ -8,6 +8,7 @@
 #   eng/deps.sh [test]     everything that `make test` needs
 #   eng/deps.sh bench      also PostgreSQL and the C headers for `make bench` and `make faults`
 #   eng/deps.sh browser    also Chromium for `make ui-test`
+#   eng/deps.sh large      also guestfish for `make large`
 #   eng/deps.sh memory     also the two kernels of `make memory`
 #   eng/deps.sh machine    also the system of the emulated machine in tests/machine
 #   eng/deps.sh hardware   also the tools of the guest of `make hardware`
@@ -91,6 +92,11 @@ bench_requirements() {
 browser_requirements() {
   test_requirements
   echo "chromium chromium"
+}
+
+large_requirements() {
+  test_requirements
+  echo "guestfish guestfish"
 }
 
 memory_requirements() {
@@ -221,8 +227,11 @@ main() {
   require_dotnet
   case $purpose in
     build) return ;;
-    demo | recording | lint | test | bench | browser | memory | machine | hardware | guest | iso | cluster | release) ;;
-    *) echo "usage: eng/deps.sh [build|demo|recording|lint|test|bench|browser|memory|machine|hardware|guest|iso|cluster|release]" >&2; exit 2 ;;
+    demo | recording | lint | test | bench | browser | large | memory | machine | hardware | guest | iso | cluster | release) ;;
+    *)
+      echo "usage: eng/deps.sh [build|demo|recording|lint|test|bench|browser|large|memory|machine|hardware|guest|iso|cluster|release]" >&2
+      exit 2
+      ;;
   esac
   mapfile -t missing < <(missing_packages)
   if [[ ${#missing[@]} -gt 0 ]]; then
