@@ -302,8 +302,11 @@ internal static class RecordRecovery
     private static ObservedReplica? ForcedChoice(VolumeInput input, ObservedReplica[] primaries, ObservedReplica[] replicas)
     {
         bool isFilled = FillPlanner.Recovered(input) is { State: FillState.Complete };
+
+        // Never ask for trust in an empty copy. Its agent refuses the promotion, and the consent would exclude the copies that return.
         bool IsWanted(ObservedReplica replica) =>
             (input.TrustedNodes.Count == 0 || input.TrustedNodes.Contains(replica.Node))
+            && (replica.Role == Role.Primary || !replica.IsEmpty || ReportTrust.MayBeNamed(input, replica.Node))
             && !(isFilled && replica.KnownFill == FillState.Pending);
 
         ObservedReplica[] usable = [.. replicas.Where(r => r.State != ReplicaState.Faulted && !r.IsPartlyFilled && IsWanted(r))];

@@ -105,6 +105,7 @@ public sealed class SeedRangeTests
     [InlineData(352)]
     [InlineData(464)]
     [InlineData(839)]
+    [InlineData(5156)]
     [InlineData(5179)]
     [InlineData(50522)]
     [InlineData(50672)]

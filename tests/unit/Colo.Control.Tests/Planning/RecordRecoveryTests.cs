@@ -175,6 +175,25 @@ public sealed class RecordRecoveryTests
     }
 
     [Theory]
+    [InlineData("", null)]
+    [InlineData("g1", "node-c@20")]
+    public void A_forced_rebuild_asks_for_trust_in_a_replaced_copy_only_if_that_has_content(string content, string? consent)
+    {
+        ObservedReplica replaced = Secondary with { Node = "node-c", State = ReplicaState.Prepared, Connected = false, Content = content };
+        VolumeInput input = Given.Input(null, Given.Silent("node-a", 60), Given.Silent("node-b", 60));
+
+        VolumePlan plan = VolumePlanner.Plan(input with
+        {
+            Nodes = [.. input.Nodes, replaced],
+            NewestRecord = Given.Record() with { RecordId = replaced.RecordId, Revision = 20 },
+            Intent = new() { Failover = new FailoverRequest(7, null, Given.Uid, AcceptDataLoss: true) },
+        });
+
+        plan.Actions.ShouldBeEmpty();
+        plan.Consent.ShouldBe(consent);
+    }
+
+    [Theory]
     [InlineData(RecoveryPoint.LatestWrite, RecoveryPoint.LastCheckpoint)]
     [InlineData(RecoveryPoint.LastCheckpoint, RecoveryPoint.LatestWrite)]
     public void A_forced_rebuild_serves_the_requested_recovery_point_also_after_an_interruption(RecoveryPoint asked, RecoveryPoint ofSpec)
