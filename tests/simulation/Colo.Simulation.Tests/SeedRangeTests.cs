@@ -153,6 +153,7 @@ public sealed class SeedRangeTests
     [InlineData(30236, "check:2 acknowledged before it had read the record")]
     [InlineData(30382, "case:the primary of an edited record is opened")]
     [InlineData(30403, "case:ForcedOverOldRecord")]
+    [InlineData(1_147_130_435, "case:failover during failover")]
     public async Task A_restored_or_edited_record_that_promotes_an_older_copy_ends_protected(int seed, string exercised)
     {
         string coverage = (await Simulator.RunAsync("--seed", $"{seed}", "--coverage")).EnsureSuccess();

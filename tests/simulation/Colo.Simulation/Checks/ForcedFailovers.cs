@@ -117,6 +117,9 @@ internal sealed class ForcedFailovers(SimWorld world)
     /// <summary>The pool or disk was replaced, so the content after a forced failover to it is unknown.</summary>
     public void Remounted(Machine machine) => remounted.Add(machine.Node);
 
+    /// <summary>True if the copy is stale, or its disk was replaced.</summary>
+    public bool MayMissWrites(Machine machine) => left.ContainsKey(machine.Node) || remounted.Contains(machine.Node);
+
     /// <summary>True if the disk was replaced (<see cref="Remounted"/>). The record may still say InSync for the former disk.</summary>
     public bool IsUnknown(Machine machine, long term) =>
         remounted.Remove(machine.Node) && (left.ContainsKey(machine.Node) || accepted.ContainsKey(TermOfRequest(term)));

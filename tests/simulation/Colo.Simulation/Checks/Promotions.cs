@@ -41,7 +41,8 @@ internal sealed class Promotions(SimWorld world, Registers registers, Checkpoint
 
     public async Task PromotedAsync(Machine machine, ReplicaSpec spec, IBlockDevice served)
     {
-        lastBegun = spec.RecoveryPoint == RecoveryPoint.LastCheckpoint ? spec : lastBegun;
+        // Only a promotion that may discard writes changes the model, so only such a check must be completed after an interruption.
+        lastBegun = spec.RecoveryPoint == RecoveryPoint.LastCheckpoint || world.Forced.MayMissWrites(machine) ? spec : lastBegun;
         byte[] disk = new byte[world.Profile.DiskBytes];
         bool isRead = true;
         for (int at = 0; at < served.LengthBytes && isRead; at += PieceBytes)
