@@ -109,6 +109,10 @@ public sealed class VmMigrationTests(KubeCluster cluster) : Scenario(cluster)
         await vm.WaitRunsOnAsync(vm.Second);
         (await vm.BootIdAsync()).ShouldBe(boot);
         await vm.VerifyAsync(client);
+
+        // A kubelet may resume its watch a minute after the API server. It then gives a pod that has vanished the whole grace period.
+        await Poll.UntilAsync(
+            "the source has ended", async () => await vm.First.PidsAsync("qemu-system") is [] ? null : "it runs", 2 * Poll.StepTimeout);
     }
 
     [Fact]

@@ -43,6 +43,7 @@ public sealed class VmSiteTests(KubeCluster cluster) : Scenario(cluster)
     public Task A_site_returns_after_the_graceful_shutdown_of_each_node() => SurviveAsync(async (vms, nodes) =>
     {
         await Task.WhenAll(nodes.Select(node => node.EnableGracefulShutdownAsync()));
+        await Task.WhenAll(nodes.Select(WaitUntilKubeletHasItsPodsAsync));
         long start = Stopwatch.GetTimestamp();
         await Task.WhenAll(nodes.Select(node => node.ShutDownAsync()));
         Measurements.Add("shutdown", Stopwatch.GetElapsedTime(start));
@@ -99,6 +100,16 @@ public sealed class VmSiteTests(KubeCluster cluster) : Scenario(cluster)
         static DateTimeOffset BootTime(VmRecord record) =>
             new[] { record.Primary!.CreationTime, record.LastFailover?.StartTime + record.LastFailover?.Duration?.Value }.Max()!.Value;
     }
+
+    /// <summary>A restarted kubelet takes its inhibitor lock first. A shutdown at that moment would stop no pod.</summary>
+    private Task WaitUntilKubeletHasItsPodsAsync(Node node) => Poll.UntilAsync($"the kubelet of {node.Name} has its pods", async () =>
+    {
+        string uids = await Cluster.Kubectl.OutputAsync(
+            "get", "pods", "-A", $"--field-selector=spec.nodeName={node.Name},status.phase=Running",
+            "-o=jsonpath={.items[*].metadata.uid}");
+        string known = (await Cluster.Kubectl.RunAsync("get", "--raw", $"/api/v1/nodes/{node.Name}/proxy/pods")).Output;
+        return Array.Find(uids.Trim().Split(' '), uid => !known.Contains(uid, StringComparison.Ordinal));
+    });
 
     private Task<string> PrimariesAsync() =>
         Cluster.Kubectl.OutputAsync("get", "rvol", "-A", "-o", "jsonpath={.items[*].status.currentPrimary}");
