@@ -62,9 +62,10 @@ internal sealed class PoolDisk(KubeCluster cluster, Node node) : IAsyncDisposabl
     public Task ReplaceAsync() => RunAsync(
         $"umount --lazy {Pool}; rm {Image}; truncate --size 8G {Image}; mkfs.xfs -qf {Image}; mount -o loop {Image} {Pool}; {Accept}");
 
-    /// <summary>Takes all free space but a few mebibytes.</summary>
-    public Task FillAsync() =>
-        RunAsync($"mountpoint {Pool}; fallocate --length $(($(df -m --output=avail {Pool} | tail -n 1) - 4))M {Pool}/filler");
+    /// <summary>Takes all free space but a few mebibytes. XFS refuses an allocation that leaves so little, so the end is written.</summary>
+    public Task FillAsync() => RunAsync(
+        $"mountpoint {Pool}; cd {Pool}; fallocate --length $(($(df -m --output=avail . | tail -n 1) - 64))M filler; "
+        + "cat /dev/zero >>filler || truncate --size -4M filler");
 
     public Task MakeRoomAsync() => RunAsync($"rm {Pool}/filler");
 

@@ -114,11 +114,11 @@ public sealed class AlertNodeTests(KubeCluster cluster) : Scenario(cluster)
     /// <summary>Gives an operator a certificate for ten days, as if its renewal had failed for a long time.</summary>
     private static async Task ShortenCertificateAsync(Pod pod)
     {
-        string uid = await KubeCluster.RunAsync("kubectl", "get", "pod", pod.Name, "-o=jsonpath={.metadata.uid}");
+        string uid = (await KubeCluster.RunAsync("kubectl", "get", "pod", pod.Name, "-o=jsonpath={.metadata.uid}")).Trim();
         await ClusterSettings.ScriptAsync(
             "node.sh", "sh", pod.Node, "sh", "-c",
-            $"cd /var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir && openssl req -x509 -key tls/tls.key -days 10 "
+            $"cd /var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir && openssl req -x509 -key own-tls/tls.key -days 10 "
             + "-CA authority/tls.crt -CAkey authority/tls.key -subj /CN=colo-operator -addext subjectAltName=DNS:colo-operator "
-            + "-addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth,clientAuth -out tls/tls.crt");
+            + "-addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth,clientAuth -out own-tls/tls.crt");
     }
 }
