@@ -51,17 +51,16 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
         Poll.UntilAsync(query, async () => await prometheus.QueryAsync(query) is null ? "no data" : null);
 
     /// <summary>Waits until each query in that part of the dashboards has had a value.</summary>
-    /// <param name="aboutSnapshots">Selects the queries about snapshots and backups, or all others.</param>
-    public async Task WaitForGraphsAsync(bool aboutSnapshots)
+    public async Task WaitForGraphsAsync(DashboardPart part)
     {
-        HashSet<string> empty = [.. Dashboards.Files.SelectMany(Dashboards.Queries).Where(q => IsAboutSnapshots(q) == aboutSnapshots)];
+        HashSet<string> empty = [.. Dashboards.Files.SelectMany(Dashboards.Queries).Where(q => PartOf(q) == part)];
         empty.ShouldNotBeEmpty();
         await Poll.UntilAsync("every query has data", async () =>
         {
             foreach (string query in empty.ToArray())
             {
                 // The comparison drops NaN, which a graph does not show either.
-                if (await prometheus.QueryAsync($"last_over_time((({query}) >= 0)[5m:1s])") is not null)
+                if (await prometheus.QueryAsync($"last_over_time((({query}) >= 0)[15m:1s])") is not null)
                 {
                     empty.Remove(query);
                 }
@@ -70,8 +69,12 @@ internal sealed partial class OnCall(RunningPrometheus prometheus) : IAsyncDispo
             return empty.Count == 0 ? null : string.Join('\n', empty);
         });
 
-        static bool IsAboutSnapshots(string query) =>
-            query.Contains("_snapshot", StringComparison.Ordinal) || query.Contains("colo_backup_", StringComparison.Ordinal);
+        static DashboardPart PartOf(string query) =>
+            query.Contains("_snapshot", StringComparison.Ordinal) || query.Contains("colo_backup_", StringComparison.Ordinal)
+                ? DashboardPart.Snapshots
+            : query.Contains("colo_standby_", StringComparison.Ordinal) ? DashboardPart.Standbys
+            : query.Contains("colo_replication_network_", StringComparison.Ordinal) ? DashboardPart.ReplicationNetwork
+            : DashboardPart.VolumesAndVms;
     }
 
     /// <summary>Waits until this alert fires and no other is pending. Returns the output of the runbook's first commands.</summary>

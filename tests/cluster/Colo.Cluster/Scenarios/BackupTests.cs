@@ -81,7 +81,7 @@ public sealed class BackupTests(KubeCluster cluster) : Scenario(cluster)
             spec: {cron: "@yearly", selector: {matchLabels: {app: none}}, keep: {last: 1}}
             """);
 
-        await onCall.WaitForGraphsAsync(aboutSnapshots: true);
+        await onCall.WaitForGraphsAsync(DashboardPart.Snapshots);
         await Cluster.Kubectl.OutputAsync("delete", "snapshotschedule", "yearly");
 
         Task TakeAsync(string name, string backupTarget) => Cluster.Kubectl.ApplyAsync(

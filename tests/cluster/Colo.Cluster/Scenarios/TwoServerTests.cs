@@ -102,6 +102,7 @@ public sealed class TwoServerTests(KubeCluster cluster) : Scenario(cluster)
         await using DatabaseClient database = new([site.Third]);
         await database.WaitForCommitsAsync();
         await using OnCall onCall = await OnCall.StartAsync(pools: 2);
+        await onCall.WaitForGraphsAsync(DashboardPart.ReplicationNetwork);
 
         await site.First.ShellAsync("ip link set eth2 mtu 1500");
         try

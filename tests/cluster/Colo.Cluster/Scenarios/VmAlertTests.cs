@@ -36,7 +36,7 @@ public sealed class VmAlertTests(KubeCluster cluster) : Scenario(cluster)
     }
 
     [Fact]
-    public async Task Dashboards_have_data_for_all_but_snapshots_and_backups()
+    public async Task Dashboards_have_data_for_volumes_and_vms()
     {
         await using OnCall onCall = await OnCall.StartAsync();
         Vm vm = await VmAsync();
@@ -53,7 +53,7 @@ public sealed class VmAlertTests(KubeCluster cluster) : Scenario(cluster)
         await vm.First.KillAsync();
         await vm.WaitRunsOnAsync(vm.Second);
 
-        await onCall.WaitForGraphsAsync(aboutSnapshots: false);
+        await onCall.WaitForGraphsAsync(DashboardPart.VolumesAndVms);
         string table = Dashboards.Files.SelectMany(Dashboards.Queries)
             .Distinct(StringComparer.Ordinal).Single(query => query.StartsWith("max by (claim, phase,", StringComparison.Ordinal));
         string volumeOfClaim = await claim.FieldAsync("metadata.name");

@@ -51,8 +51,7 @@ public sealed class VmStandbyTests(KubeCluster cluster) : Scenario(cluster)
         await target.AddAsync(Cluster);
         (await Cluster.Kubectl.RunWithInputAsync(statefulSet, "create", "-f", "-")).EnsureSuccess();
         await ApplySchedulesAsync();
-        await ApplyStandbyAsync("Following");
-        (await StandbyAsync("drill")).ShouldContain("2 of 2 passed");
+        await FollowAndDrillAsync();
         await PromoteAfterDisasterAsync(workloads);
         await WaitForBackupsAsync();
 
@@ -156,6 +155,14 @@ public sealed class VmStandbyTests(KubeCluster cluster) : Scenario(cluster)
     /// <summary>Without those that a Standby takes of its states.</summary>
     private async Task<JsonNode[]> SnapshotsAsync() =>
         [.. (await Cluster.Kubectl.JsonAsync("get", "replicatedvolumesnapshots", "-A", "-l", "!colo.dev/standby"))["items"]!.AsArray()!];
+
+    private async Task FollowAndDrillAsync()
+    {
+        await using OnCall onCall = await OnCall.StartAsync();
+        await ApplyStandbyAsync("Following");
+        (await StandbyAsync("drill")).ShouldContain("2 of 2 passed");
+        await onCall.WaitForGraphsAsync(DashboardPart.Standbys);
+    }
 
     private async Task ApplyStandbyAsync(string phase)
     {
