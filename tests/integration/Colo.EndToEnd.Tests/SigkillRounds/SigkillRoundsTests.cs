@@ -106,10 +106,24 @@ public sealed class SigkillRoundsTests : IDisposable
         compare.EnsureSuccess().ShouldContain("identical");
 
         // Nothing else reads the secondary through its checksums.
-        await colo.CtlAsync("verify");
+        await Eventually.TrueAsync(() => TryVerifyCopiesAsync(colo), "the automatic verify has ended");
         nodes.Alarms().ShouldBeEmpty();
         report.Comparisons++;
         writer.Resume();
+    }
+
+    /// <summary>False while a verify runs that the control plane has started by itself.</summary>
+    private static async Task<bool> TryVerifyCopiesAsync(ColoLocal colo)
+    {
+        try
+        {
+            await colo.CtlAsync("verify");
+            return true;
+        }
+        catch (InvalidOperationException e) when (e.Message.Contains("another verify has been running", StringComparison.Ordinal))
+        {
+            return false;
+        }
     }
 
     private static string Unlocked(string path) => $"driver=raw,file.driver=file,file.locking=off,file.filename={path}";
